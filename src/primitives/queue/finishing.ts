@@ -1,7 +1,7 @@
 /** What follows when an item has reached a final state: hooks, parents, its successor and retention. */
 
 import { onItemFinished } from './child-links.ts';
-import { deleteStarter } from './inbox.ts';
+import { deleteStarter, giveBackUnseen } from './inbox.ts';
 import { hasFailedByWaiting } from './lifecycle.ts';
 import { type Runs, startNextRun, startSuccessor, successorForEvents } from './next-run.ts';
 import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
@@ -34,7 +34,8 @@ export function finishItem(
   // A successor is cancelled with the item, so its `result()` waiters move to the item.
   if (successor !== undefined && state === 'cancelled')
     item.tickets = mergeTickets(view, name, item, successor);
-  // Both come before the children are cancelled, because retention may then remove the item.
+  if (state === 'cancelled') giveBackUnseen(layout, item);
+  // These come before the children are cancelled, because retention may then remove the item.
   if (!spareIfNeeded(layout, item)) deleteStarter(layout, item);
   onItemFinished(layout, item);
   if (successor !== undefined) {

@@ -90,6 +90,22 @@ export function giveBack(items: Items, item: RecordItem, unread: readonly Step[]
   }
 }
 
+/** For a cancelled item. If it has not run since it suspended, it never got the outcomes after that. */
+export function giveBackUnseen(items: Items, item: RecordItem): void {
+  // A parent's retry resumes an orphan, which then needs its waits.
+  if (!item.hasStarter || item.isOrphan) return;
+  const { suspended } = journalOf(items, item) ?? {};
+  if (suspended === undefined || suspended.startedMs !== item.startedMs || item.stop) return;
+  const unseen = stepsOf(items, item, suspended.seen).filter(
+    (step) => holdsEvent(step) && step.order! > suspended.seen,
+  );
+  giveBack(
+    items,
+    item,
+    unseen.sort((a, b) => a.order! - b.order!),
+  );
+}
+
 /** Removes the kept events, for the id's next run. Undefined if there is nothing to pass on. */
 export function takeInbox(items: Items, item: RecordItem): Inbox | undefined {
   if (!items.view.has('release-0.7')) return undefined;

@@ -75,7 +75,9 @@ export interface GrantDetails extends Readonly<Traits> {
   readonly cuts?: number | undefined;
   /** See `RecordItem`. */
   readonly formerId?: ByteString | undefined;
+  /** The cluster times of the log entries that pushed and claimed it. */
   readonly pushedMs?: number | undefined;
+  readonly startedMs?: number | undefined;
   readonly attempt: number;
   readonly attemptsMax?: number | undefined;
   /** The index of the attached payload. */

@@ -7,6 +7,7 @@ import { type Push, push } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { resetAttempts, rewind } from './rewind.ts';
+import { inheritStepKeys, stepKeysOf } from './step-keys.ts';
 import { hasSucceeded } from './step-record.ts';
 
 export interface ChildRequest {
@@ -47,12 +48,16 @@ export function startChild(
   const action = known === undefined ? 'push' : actionFor(children, known, request);
   if (action === 'resume') resume(children, known!);
   if (action !== 'push') return action === 'resume';
-  const first = known && (journalOf(children, known)?.origin ?? known);
+  const origin = known && journalOf(children, known)?.origin;
   const repeatsWork = request.isRenewed && known && stepsOf(children, known).some(hasSucceeded);
+  // Those of a child that has continued as new belong to another history.
+  const stepKeys = known && origin === undefined ? stepKeysOf(children, known) : undefined;
   push(children.view, { ...item, ifExists: known && 'replace' }, body, 'parent');
   // Idempotency keys stay the same through a retry, unless it asks for new ones.
-  if (first !== undefined && isRerun && !repeatsWork)
-    children.find(item.id)!.generation = first.generation;
+  if (known === undefined || !isRerun || repeatsWork) return true;
+  const child = children.find(item.id)!;
+  child.generation = (origin ?? known).generation;
+  if (stepKeys !== undefined) inheritStepKeys(children, child, stepKeys);
   return true;
 }
 

@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
-import type { Items } from './journal.ts';
+import { editJournal, type Items } from './journal.ts';
 import type { RecordItem } from './queue-state.ts';
 import {
   groupsOf,
@@ -118,4 +118,16 @@ export function noteCut(
 /** A retry also keeps patches, stopped steps and the links of failed children, although it cuts them. */
 function isReplayed(step: Step): boolean {
   return step.kind !== 'patch' && step.stoppedBy === undefined && !isRewound(step);
+}
+
+/**
+ * Gives an item that starts over with the keys of a failed one, and another payload, that one's decisions
+ * about them. Its pushes derive from a new incarnation, so nothing about those applies.
+ */
+export function inheritStepKeys(items: Items, item: RecordItem, earlier: StepKeys): void {
+  // A worker reads the keys with the journal.
+  editJournal(items, item);
+  const steps = Object.entries(earlier.steps).map(([key, { renewal }]) => [key, { renewal }]);
+  for (const list of Object.values(earlier.maps)) list.isOpen = true;
+  setStepKeys(items, item, { steps: Object.fromEntries(steps), maps: earlier.maps, cutsAt: [] });
 }

@@ -159,6 +159,7 @@ export const claimItems = rule({
           cuts,
           formerId: item.formerId,
           pushedMs: item.pushedMs,
+          startedMs: item.startedMs,
           ...traitsOf(item),
         },
       };

@@ -2,7 +2,9 @@
  * Gives each item of a map its slot, which is part of its steps' idempotency keys. When a retry changes the
  * list, an item keeps its slot by value and occurrence, and an unseen one gets a slot that was never used.
  */
+
 import { parseJson, stringifyJson } from '../../base/json.ts';
+import { latin1 } from '../../base/latin1.ts';
 import type { MapList } from '../../primitives/queue/step-keys.ts';
 import { idHash } from '../items/derived-ids.ts';
 
@@ -57,6 +59,8 @@ function slotsByValue(seen: readonly string[], digests: readonly string[]): numb
 /** Items that are not JSON count as equal, so they are matched by their order. */
 function textOf(item: unknown): string {
   if (typeof item === 'bigint') return String(item);
+  // As JSON, each byte would take several characters.
+  if (item instanceof Uint8Array) return stringifyJson(latin1(item));
   try {
     return stringifyJson(item) ?? 'null';
   } catch {

@@ -13,9 +13,19 @@ import type { StepHost } from './step-host.ts';
 type Host = Pick<StepHost, 'context' | 'claim' | 'details' | 'session'>;
 
 const flushes = new WeakMap<Core, Flushes>();
-/** Pushes before this cluster time are in the bucket. It is kept by session, because a recovery ends those. */
+
+/** An upload covers the pushes before this cluster time. It belongs to a session, because a recovery ends those. */
+interface Upload {
+  readonly untilMs: number;
+  readonly done: Promise<void>;
+}
+
 const backedUpUntilMs = new WeakMap<Host['session'], number>();
+const latestUploads = new WeakMap<Host['session'], Upload>();
 const backedUpAttempts = new WeakSet<Host>();
+
+const isPushedBefore = ({ details }: Host, timeMs = 0): boolean =>
+  (details.pushedMs ?? Number.POSITIVE_INFINITY) < timeMs;
 
 export const hasPushes = (changes: Changes | undefined): boolean =>
   Boolean(changes?.pushes?.length);
@@ -29,20 +39,30 @@ export function needsBackup(host: Host): boolean {
   const incarnation = incarnationOf(claim.id, details);
   // Its parent derives the same incarnation again, and was backed up itself.
   if (incarnation === undefined || isDerived(incarnation)) return false;
-  const { pushedMs = Number.POSITIVE_INFINITY } = details;
-  return pushedMs >= (backedUpUntilMs.get(session) ?? 0) && !backedUpAttempts.has(host);
+  return !isPushedBefore(host, backedUpUntilMs.get(session)) && !backedUpAttempts.has(host);
 }
 
 /** One attempt to get the item's push into the bucket. All handlers of a store share the uploads. */
 export async function backUpPush(host: Host): Promise<void> {
-  const { context, session } = host;
-  const { core } = context;
+  const { session } = host;
+  const latest = latestUploads.get(session);
+  const upload = latest && isPushedBefore(host, latest.untilMs) ? latest : startUpload(host);
+  try {
+    await upload.done;
+  } finally {
+    if (latestUploads.get(session) === upload) latestUploads.delete(session);
+  }
+  backedUpAttempts.add(host);
+  backedUpUntilMs.set(session, Math.max(upload.untilMs, backedUpUntilMs.get(session) ?? 0));
+}
+
+function startUpload({ context: { core }, details, session }: Host): Upload {
   const shared = flushes.get(core) ?? new Flushes(core.client);
   flushes.set(core, shared);
-  const { nowMs } = core.executor.cluster;
-  await shared.upload({});
-  backedUpAttempts.add(host);
-  backedUpUntilMs.set(session, Math.max(nowMs, backedUpUntilMs.get(session) ?? 0));
+  // The claim has committed, and with it every push of an earlier time.
+  const upload = { untilMs: details.startedMs ?? 0, done: shared.upload({}) };
+  latestUploads.set(session, upload);
+  return upload;
 }
 
 /** Sends a command that needs the backup. If a recovery comes in between, the command finds its claim ended. */

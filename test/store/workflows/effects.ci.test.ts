@@ -1,13 +1,16 @@
 /** Random programs against a ledger that honours idempotency keys. See `effect-trial.ts`. */
+
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { SendOrStart } from '../../../src/primitives/queue/send-or-start.ts';
 import { DerivedIds } from '../../../src/store/items/derived-ids.ts';
+import { MapSlots } from '../../../src/store/workflows/map-slots.ts';
 import { PatchCheck } from '../../../src/store/workflows/patch-check.ts';
 import { StepCommands } from '../../../src/store/workflows/step-commands.ts';
 import { sized } from '../../soak/sized.ts';
 import { runEffectTrial } from '../support/effect-trial.ts';
 
 it(
-  'every effect happens under one key, or is reported, through deploys, rollbacks, retries and recoveries',
+  'every effect happens under one key, or is reported, and nothing is lost, through deploys, rollbacks, retries and recoveries',
   async () => {
     for (let seed = 1; seed <= sized({ short: 100, full: 10_000 }); seed++)
       expect(await runEffectTrial(seed), `seed ${seed}`).toEqual([]);
@@ -31,6 +34,16 @@ it.each([
     'pushes get random ids',
     'under two keys',
     () => vi.spyOn(DerivedIds.prototype, 'apply').mockImplementation((_, prepared) => prepared),
+  ],
+  [
+    "a map's keys go by position",
+    'one key covers',
+    () => vi.spyOn(MapSlots.prototype, 'slotOf').mockImplementation((index) => index),
+  ],
+  [
+    'send-or-start drops its event',
+    'is lost',
+    () => vi.spyOn(SendOrStart.prototype, 'send').mockReturnValue(),
   ],
   [
     'an aborted step counts as failed',

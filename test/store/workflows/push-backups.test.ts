@@ -39,7 +39,7 @@ function setUp(recoversAutomatically: boolean) {
       if (kind === 'handler') return run.writes.push(flow, 'pushed');
       return pay(kind, run);
     },
-    { concurrency: 100 },
+    { concurrency: 20 },
   );
   return { flow, paid, bucket, pass: (ms: number) => cluster.clock.advance(ms) };
 }
@@ -66,4 +66,14 @@ it.each([
   await t.flow.push(kind, { id: 'a' });
   await t.pass(5_000);
   expect([t.paid.length, t.bucket.uploads]).toEqual([1, 0]);
+});
+
+it('a backlog needs one upload', async () => {
+  const t = setUp(true);
+  await t.flow.pause();
+  await t.flow.pushMany(numbers(60).map((at) => ({ id: `r${at}`, value: 'handler' })));
+  await t.pass(10);
+  await t.flow.resume();
+  await t.pass(10_000);
+  expect([t.paid.length, t.bucket.uploads]).toEqual([60, 1]);
 });

@@ -160,3 +160,25 @@ it('items that differ on each replay keep their keys in a partial retry', async 
     'w/a/m/0/1/pay/0',
   ]);
 });
+
+it("the keys of a child's map follow its items when the parent's retry changes its payload", async () => {
+  const t = rig();
+  const [flow, batches] = [t.store.workflow('w'), t.store.workflow<string[]>('b')];
+  const owners = new Map<string, Set<string>>();
+  let list = ['paid', 'broken'];
+  void batches.work((customers, run) =>
+    run.map('m', customers, (who) =>
+      run.step('pay', ({ id }) => {
+        owners.set(id, (owners.get(id) ?? new Set<string>()).add(who));
+        if (who === 'broken' && list.includes('paid')) throw new PermanentError('bad');
+      }),
+    ),
+  );
+  void flow.work(async (_, run) => run.invoke('bill', batches, await run.step('load', () => list)));
+  await flow.push(null, { id: 'a' });
+  await t.pass(100);
+  list = ['broken', 'new'];
+  await flow.retry('a', { from: 'load' });
+  await t.within(100, flow.result('a'));
+  expect([...owners.values()].map((each) => [...each])).toEqual([['paid'], ['broken'], ['new']]);
+});

@@ -214,3 +214,18 @@ it('a successor has the same keys when a recovery repeats the completion', async
   await t.pass(20_000);
   expect([t.events(), new Set(t.tried).size]).toEqual([[1, 2, 2], 2]);
 });
+
+it('an event that woke a run which is cancelled before it resumes goes to the next run', async () => {
+  const t = setUp(async (run, book) => {
+    for (;;) await book(await run.waitFor('e'));
+  });
+  await t.call(1);
+  await t.pass(100);
+  await t.flow.pause();
+  await t.call(2);
+  await t.flow.cancel('a');
+  await t.flow.resume();
+  await t.call(3);
+  await t.pass(100);
+  expect(t.events()).toEqual([1, 2, 3]);
+});
