@@ -1,14 +1,21 @@
 /** `quorate/express-rate-limit`: rate limits shared by all instances of a service. */
 import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
-import { LocalHits, type LocalLimit, notLocal } from './store/adapters/local-hits.ts';
-import { callOptionsOf, isLocal } from './store/adapters/options.ts';
+import {
+  LocalHits,
+  type LocalLimit,
+  limitOptionNames,
+  localTuningOf,
+  notLocal,
+} from './store/adapters/local-hits.ts';
+import { callOptionsOf } from './store/adapters/options.ts';
 import { fittedName } from './store/key-layout.ts';
+import type { LimiterTuning } from './store/local/limiter.ts';
 import type { CallOptions } from './store/runtime/options.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link RateLimitStore}. */
-export interface RateLimitStoreOptions {
+export interface RateLimitStoreOptions extends LimiterTuning {
   /** The key prefix, which separates this limiter from others. Default `rate/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
@@ -54,12 +61,13 @@ export class RateLimitStore {
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true, local: true }, store?.core?.isStrict);
+    checkOptions(options, limitOptionNames, store?.core?.isStrict);
     const { prefix = 'rate/' } = options;
     this.#store = store;
     this.#call = callOptionsOf(options);
     this.prefix = prefix;
-    if (isLocal(options, store)) this.#local = new LocalHits(store, prefix, new NodeCrypto());
+    const tuning = localTuningOf(options, store);
+    if (tuning) this.#local = new LocalHits(store, prefix, tuning, new NodeCrypto());
   }
 
   /** Called by the library with its options. */

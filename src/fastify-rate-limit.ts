@@ -3,12 +3,17 @@ import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import type { HitCount } from './primitives/hit-count.ts';
 import { HitCounts, type Penalty } from './store/adapters/hit-counts.ts';
-import { LocalHits, notLocal } from './store/adapters/local-hits.ts';
-import { isLocal } from './store/adapters/options.ts';
+import {
+  LocalHits,
+  limitOptionNames,
+  localTuningOf,
+  notLocal,
+} from './store/adapters/local-hits.ts';
+import type { LimiterTuning } from './store/local/limiter.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link rateLimitStore}. */
-export interface FastifyStoreOptions {
+export interface FastifyStoreOptions extends LimiterTuning {
   /** The key prefix, which separates this registration of the plugin from others. Default `fastify/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
@@ -61,9 +66,10 @@ export function rateLimitStore(
 ): new (
   pluginOptions: object,
 ) => FastifyStore {
-  checkOptions(options, { prefix: true, timeoutMs: true, local: true }, store?.core?.isStrict);
+  checkOptions(options, limitOptionNames, store?.core?.isStrict);
   const prefix = options.prefix ?? 'fastify/';
-  if (isLocal(options, store)) return localStore(new LocalHits(store, prefix, new NodeCrypto()));
+  const tuning = localTuningOf(options, store);
+  if (tuning) return localStore(new LocalHits(store, prefix, tuning, new NodeCrypto()));
   const counts = new HitCounts(store, prefix, options, new NodeCrypto());
   return class Limiter implements FastifyStore {
     readonly #scope: string;
@@ -104,7 +110,7 @@ function localStore(counts: LocalHits): new (pluginOptions: object) => FastifySt
     constructor(limiter: LimiterOptions) {
       if (limiter.continueExceeding) throw notLocal('`continueExceeding`');
       if (limiter.exponentialBackoff) throw notLocal('`exponentialBackoff`');
-      // Denied requests are not counted.
+      // Other processes do not learn of denied requests.
       if (Number(limiter.ban) > 0) throw notLocal('`ban`');
       if (typeof limiter.timeWindow === 'function') throw notLocal('a function as `timeWindow`');
       this.#scope = scopeOf(limiter);

@@ -2,12 +2,17 @@
 import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { HitCounts } from './store/adapters/hit-counts.ts';
-import { LocalHits, notLocal } from './store/adapters/local-hits.ts';
-import { isLocal } from './store/adapters/options.ts';
+import {
+  LocalHits,
+  limitOptionNames,
+  localTuningOf,
+  notLocal,
+} from './store/adapters/local-hits.ts';
+import type { LimiterTuning } from './store/local/limiter.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link ThrottlerStore}. */
-export interface ThrottlerStoreOptions {
+export interface ThrottlerStoreOptions extends LimiterTuning {
   /** The key prefix. Default `throttler/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
@@ -48,10 +53,11 @@ export class ThrottlerStore {
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: ThrottlerStoreOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true, local: true }, store?.core?.isStrict);
+    checkOptions(options, limitOptionNames, store?.core?.isStrict);
     const prefix = options.prefix ?? 'throttler/';
     this.#counts = new HitCounts(store, prefix, options, new NodeCrypto());
-    if (isLocal(options, store)) this.#local = new LocalHits(store, prefix, new NodeCrypto());
+    const tuning = localTuningOf(options, store);
+    if (tuning) this.#local = new LocalHits(store, prefix, tuning, new NodeCrypto());
   }
 
   /** Counts a request. Called by the library; version 5 passes only `key` and `ttlMs`. */

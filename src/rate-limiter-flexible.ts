@@ -3,9 +3,9 @@ import { wrongValue } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import type { HitCount } from './primitives/hit-count.ts';
 import { HitCounts } from './store/adapters/hit-counts.ts';
-import { LocalHits, notLocal } from './store/adapters/local-hits.ts';
-import { isLocal } from './store/adapters/options.ts';
+import { LocalHits, localTuningOf, notLocal } from './store/adapters/local-hits.ts';
 import { durationMsMax } from './store/check-number.ts';
+import type { LimiterTuning } from './store/local/limiter.ts';
 import type { Store } from './store/store.ts';
 
 /** The exports of `rate-limiter-flexible` that {@link rateLimiter} needs. */
@@ -23,15 +23,16 @@ export interface FlexibleLibrary {
 export type FlexibleOptions<Library extends FlexibleLibrary> = Omit<
   ConstructorParameters<Library['RateLimiterRedis']>[0],
   'storeClient'
-> & {
-  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
-  readonly timeoutMs?: number;
-  /**
-   * Decides in this process, as `store.limiter()` does, and may admit slightly more than the limit.
-   * It excludes blocks, penalties, rewards, `set()`, `delete()` and a `duration` of 0. Default false.
-   */
-  readonly local?: boolean;
-};
+> &
+  LimiterTuning & {
+    /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+    readonly timeoutMs?: number;
+    /**
+     * Decides in this process, as `store.limiter()` does, and may admit slightly more than the limit.
+     * It excludes blocks, penalties, rewards, `set()`, `delete()` and a `duration` of 0. Default false.
+     */
+    readonly local?: boolean;
+  };
 
 /** The options as the library has normalized them. */
 interface Settings {
@@ -89,17 +90,18 @@ export function rateLimiter<Library extends FlexibleLibrary>(
     }
   }
   const limiter = new RateLimiterQuorate(options);
-  if (isLocal(options, store)) Object.assign(limiter, localMethods(store, limiter));
+  const tuning = localTuningOf(options, store);
+  if (tuning) Object.assign(limiter, localMethods(store, limiter, tuning));
   return limiter as InstanceType<Library['RateLimiterRedis']>;
 }
 
-function localMethods(store: Store, settings: Settings): object {
+function localMethods(store: Store, settings: Settings, tuning: LimiterTuning): object {
   if (settings.blockDuration > 0) throw notLocal('`blockDuration`');
   if (!(settings.duration > 0)) throw notLocal('a `duration` of 0');
-  // Denied calls are not counted.
+  // Other processes do not learn of denied calls.
   if (settings.inMemoryBlockOnConsumed > settings.points + 1)
     throw notLocal('an `inMemoryBlockOnConsumed` above `points` + 1');
-  const counts = new LocalHits(store, `flexible/${settings.keyPrefix}`, new NodeCrypto());
+  const counts = new LocalHits(store, `flexible/${settings.keyPrefix}`, tuning, new NodeCrypto());
   const add = async (key: string, cost: number | string, windowMs: number): Promise<HitCount> => {
     const limit = { points: Math.max(0, settings.points), windowMs };
     const { hits, leftMs } = await counts.add(key, limit, Number(cost));

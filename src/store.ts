@@ -128,7 +128,7 @@ export type { Setting, SettingOptions } from './store/keys/setting.ts';
 export type { Transaction } from './store/keys/transaction.ts';
 export type { EventOptions, LifetimeOptions, Writes } from './store/keys/write-buffer.ts';
 export type { Cache, CacheOptions, GetOrSetOptions, Invalidation } from './store/local/cache.ts';
-export type { Limiter, LimiterOptions, TakeOptions } from './store/local/limiter.ts';
+export type { Limiter, LimiterOptions, LimiterTuning, TakeOptions } from './store/local/limiter.ts';
 export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { StoreCommandContext } from './store/machines/context.ts';

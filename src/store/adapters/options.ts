@@ -13,12 +13,6 @@ export function checkFlag(name: string, value: unknown, store: Store): void {
   warnOnce(`an option is ignored, because ${error.message}`);
 }
 
-/** Whether a rate-limit adapter counts in this process. */
-export function isLocal({ local }: { readonly local?: unknown }, store: Store): boolean {
-  checkFlag('local', local, store);
-  return local === true;
-}
-
 /** @throws QuorateError `invalid-config` */
 export function callOptionsOf({ timeoutMs }: Pick<CallOptions, 'timeoutMs'>): CallOptions {
   checkNumber('timeoutMs', timeoutMs, { min: 1 });

@@ -3,8 +3,8 @@
  *
  * Of all the store's totals that justified an admission, take the newest. With that process's debt, it
  * fits `points`. Every other process relied on an older total, so at most its slack is missing. That needs
- * two rules: no key is evicted, and points in flight count as owed. A point that is reported twice can
- * only cause an early denial.
+ * two rules: points in flight count as owed, and no key is evicted, which would add another slack. A point
+ * that is reported twice can only cause an early denial.
  */
 import { after } from '../../ports/sleep.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
@@ -12,7 +12,7 @@ import { type LimitAnswer, takeUntil } from '../counters/limit.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { mayBeApplied } from '../runtime/failures.ts';
-import { ownText } from './own-text.ts';
+import { KeyCounts } from './key-counts.ts';
 import type { ReportGate } from './report-gate.ts';
 
 export interface Policy {
@@ -21,6 +21,8 @@ export interface Policy {
   readonly waitMs: number;
   readonly keysMax: number;
   readonly allowsLate: boolean;
+  /** Whether denied points are used up too, as in the rate-limit libraries. They are never reported. */
+  readonly countsDenials: boolean;
 }
 
 export interface LimiterStats {
@@ -28,6 +30,8 @@ export interface LimiterStats {
   reports: number;
   late: number;
   overflows: number;
+  /** When the log last said that `keysMax` was reached. */
+  warnedMs: number | undefined;
 }
 
 interface Count {
@@ -35,6 +39,8 @@ interface Count {
   known: number;
   /** Admitted, but not in `known`. Negative while reserved points are unused. */
   owed: number;
+  /** The points that this process has denied. */
+  denied: number;
   report: 'none' | 'in-flight' | 'late';
   /** After a rejected report, no other is sent before this time. */
   retryAtMs: number;
@@ -50,10 +56,24 @@ interface Waiter {
 type Verdict = 'admit' | 'deny' | 'unknown';
 
 const retryMs = 1_000;
+const warnEveryMs = 60_000;
 
-function verdictOf({ known, owed }: Count, cost: number, { points, slack }: Policy): Verdict {
-  if (known + owed + cost > points) return 'deny';
-  return owed <= 0 || owed + cost <= slack ? 'admit' : 'unknown';
+function usedOf({ known, owed, denied }: Count, { countsDenials }: Policy): number {
+  return known + owed + (countsDenials ? denied : 0);
+}
+
+function verdictOf(count: Count, cost: number, policy: Policy): Verdict {
+  if (usedOf(count, policy) + cost > policy.points) return 'deny';
+  return count.owed <= 0 || count.owed + cost <= policy.slack ? 'admit' : 'unknown';
+}
+
+/** An evicted key gains at most one slack: the store has the rest of its count, and reminds this process. */
+function activityOf(count: Count, { points, slack }: Policy): 'quiet' | 'reported' | 'busy' {
+  // express-slow-down has a limit of 0, so even a single visit is a denial.
+  const wasDenied = count.denied > (points === 0 ? 1 : 0);
+  const hasDebt = count.report !== 'none' || count.owed > slack;
+  if (wasDenied || hasDebt) return 'busy';
+  return count.known === 0 ? 'quiet' : 'reported';
 }
 
 export class LimitWindow {
@@ -63,7 +83,7 @@ export class LimitWindow {
   readonly #prefix: string;
   readonly #stats: LimiterStats;
   readonly #gate: ReportGate;
-  readonly #counts = new Map<string, Count>();
+  readonly #counts = new KeyCounts<Count>();
 
   constructor(
     core: Core,
@@ -83,17 +103,20 @@ export class LimitWindow {
   take(key: string, cost: number, policy: Policy): LimitAnswer | Promise<LimitAnswer> {
     const known = this.#counts.get(key);
     if (known === undefined) wireName(key);
-    const count = known ?? { known: 0, owed: 0, report: 'none', retryAtMs: 0, waiters: undefined };
+    const count = known ?? {
+      known: 0,
+      owed: 0,
+      denied: 0,
+      report: 'none',
+      retryAtMs: 0,
+      waiters: undefined,
+    };
     if (cost === 0) return this.#apply(count, cost, policy, 'admit');
     const verdict = verdictOf(count, cost, policy);
+    const needsEntry = known === undefined && (verdict !== 'deny' || policy.countsDenials);
+    const isCounted = !needsEntry || this.#add(key, count, policy);
     if (verdict === 'deny') return this.#apply(count, cost, policy, verdict);
-    if (known === undefined) {
-      if (this.#counts.size >= policy.keysMax) {
-        this.#stats.overflows++;
-        return this.#apply(count, cost, policy, 'unknown');
-      }
-      this.#counts.set(ownText(key), count);
-    }
+    if (!isCounted) return this.#apply(count, cost, policy, 'unknown');
     const mustWait = verdict === 'unknown' || count.waiters !== undefined;
     const answer =
       mustWait && count.report !== 'late' && policy.waitMs > 0
@@ -103,10 +126,34 @@ export class LimitWindow {
     return answer;
   }
 
+  /** @returns false if the key has no space. With `whenLate: 'deny'`, the bound allows no eviction. */
+  #add(key: string, count: Count, policy: Policy): boolean {
+    const { keysMax, allowsLate } = policy;
+    if (this.#counts.size >= keysMax) {
+      const hasEvicted = allowsLate && this.#counts.evict((each) => activityOf(each, policy));
+      this.#stats.overflows++;
+      this.#warnOfOverflow(policy);
+      if (!hasEvicted) return false;
+    }
+    this.#counts.add(key, count);
+    return true;
+  }
+
+  #warnOfOverflow({ keysMax, allowsLate }: Policy): void {
+    const nowMs = this.#core.clock.monotonicMs();
+    if (nowMs - (this.#stats.warnedMs ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return;
+    this.#stats.warnedMs = nowMs;
+    const text = allowsLate
+      ? 'a limiter has too many keys, so it forgets quiet ones and may admit more: raise keysMax'
+      : 'a limiter has too many keys, so it denies new ones: raise keysMax';
+    this.#core.logger.warn({ limiter: this.name, keysMax }, text);
+  }
+
   #apply(count: Count, cost: number, policy: Policy, verdict: Verdict): LimitAnswer {
     const allowed = verdict === 'unknown' ? policy.allowsLate : verdict === 'admit';
     if (allowed) count.owed += cost;
-    const used = count.known + count.owed;
+    else count.denied += cost;
+    const used = usedOf(count, policy);
     const leftMs = allowed ? 0 : Math.max(1, Math.ceil(this.endsMs - this.#core.clock.wallMs()));
     return {
       allowed,

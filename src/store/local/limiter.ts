@@ -12,18 +12,22 @@ import { type LocalState, localStateOf } from './local-state.ts';
 import { checkGiven } from './options.ts';
 
 /** Options of `limiter()`. Use the same ones in every process. */
-export interface LimiterOptions {
+export interface LimiterOptions extends LimiterTuning {
   /** The points allowed for each key in one window. */
   readonly points: number;
   /** The window's length. Windows start at its multiples on the wall clock. */
   readonly perMs: number;
+}
+
+/** The options of `limiter()` that the rate-limit adapters also take, with `local: true`. */
+export interface LimiterTuning {
   /** The points per key that a process may admit before the store knows them. Default: a tenth of `points`. */
   readonly slack?: number | undefined;
   /** The longest that a call waits for the store. Default 250. */
   readonly waitMs?: number | undefined;
   /** The decision when the store is late, or there are too many keys or reports. Default `allow`. */
   readonly whenLate?: 'allow' | 'deny' | undefined;
-  /** The most keys that a process counts in one window. Default 100,000. */
+  /** The most keys that a process counts in one window. With `allow`, new keys then evict quiet ones. Default 100,000. */
   readonly keysMax?: number | undefined;
 }
 
@@ -33,17 +37,24 @@ export interface TakeOptions {
   readonly cost?: number | undefined;
 }
 
-const optionNames: NamesOf<LimiterOptions> = {
-  points: true,
-  perMs: true,
+/** @internal */
+export const tuningNames: NamesOf<LimiterTuning> = {
   slack: true,
   waitMs: true,
   whenLate: ['allow', 'deny'],
   keysMax: true,
 };
+const optionNames: NamesOf<LimiterOptions> = { points: true, perMs: true, ...tuningNames };
 const takeOptionNames: NamesOf<TakeOptions> = { cost: true };
 /** The capacity of a `Map`. */
 const keysLimit = 2 ** 24;
+
+/** @throws QuorateError `invalid-config` @internal */
+export function checkTuning({ slack, waitMs, keysMax = 1 }: LimiterTuning): void {
+  checkNumber('slack', slack);
+  checkNumber('waitMs', waitMs, { max: durationMsMax });
+  checkInteger('keysMax', keysMax, 1, keysLimit);
+}
 
 /**
  * While reports are on time, N processes admit at most `points + (N − 1) × max(slack, largest cost)` per
@@ -55,7 +66,7 @@ export class Limiter {
   readonly #core: Core;
   readonly #state: LocalState;
   readonly #perMs: number;
-  readonly #policy: Policy;
+  #policy: Policy;
 
   /** Use `Store.limiter`. */
   constructor(core: Core, name: string, options: LimiterOptions) {
@@ -65,14 +76,19 @@ export class Limiter {
     checkGiven({ points, perMs });
     checkNumber('points', points);
     checkInteger('perMs', perMs, 1, durationMsMax);
-    checkNumber('slack', slack);
-    checkNumber('waitMs', waitMs, { max: durationMsMax });
-    checkInteger('keysMax', keysMax, 1, keysLimit);
+    checkTuning({ slack, waitMs, keysMax });
     this.name = name;
     this.#core = core;
     this.#state = localStateOf(core);
     this.#perMs = perMs;
-    this.#policy = { points, slack, waitMs, keysMax, allowsLate: options.whenLate !== 'deny' };
+    const allowsLate = options.whenLate !== 'deny';
+    this.#policy = { points, slack, waitMs, keysMax, allowsLate, countsDenials: false };
+  }
+
+  /** Makes denied points count in this process, as the rate-limit libraries expect. @internal */
+  countingDenials(): this {
+    this.#policy = { ...this.#policy, countsDenials: true };
+    return this;
   }
 
   /**

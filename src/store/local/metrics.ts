@@ -2,7 +2,6 @@
 import type { Registry } from '../../member/monitoring/prometheus.ts';
 import { linkOf } from '../channels/link.ts';
 import type { Core } from '../runtime/core.ts';
-import type { LimiterStats } from './limit-window.ts';
 import { addLocalMetric, type Sample } from './local-metric.ts';
 import { type LocalCopy, localStateOf } from './local-state.ts';
 
@@ -26,7 +25,7 @@ export function addLocalMetrics(core: Core, registry: Registry): void {
     ({ feed }) => feed.ageMs / 1000,
   );
 
-  const ofLimiters = (name: string, help: string, field: keyof LimiterStats): void =>
+  const ofLimiters = (name: string, help: string, field: 'reports' | 'late' | 'overflows'): void =>
     add(`limiter_${name}`, help, ['limiter'], () =>
       [...limiters].map(([limiter, stats]) => [[limiter], stats[field]]),
     );

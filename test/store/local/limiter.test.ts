@@ -83,10 +83,10 @@ it.each([losingReply, failing('no-space')])(
 );
 
 it.each(['allow', 'deny'] as const)(
-  '%s decides beyond keysMax, and no key is evicted',
+  '%s decides beyond keysMax if every key is busy',
   async (whenLate) => {
     const t = setUp({ whenLate, keysMax: 1, points: 1 });
-    await t.api.take('k');
+    expect(await burst(t.api, 2)).toBe(1);
     for (const key of numbers(10))
       expect((await t.api.take(`${key}`)).allowed).toBe(whenLate === 'allow');
     expect(await burst(t.api, 1)).toBe(0);
@@ -94,6 +94,47 @@ it.each(['allow', 'deny'] as const)(
     expect(await metric(t.store, 'limiter_overflows_total')).toBe(10);
   },
 );
+
+it.each([100, 5])(
+  'after a flood of keys, a limit of %i holds for old and new ones',
+  async (points) => {
+    const t = setUp({ keysMax: 20, points });
+    expect(await burst(t.api, 200)).toBe(points);
+    let admitted = 0;
+    for (const at of numbers(400)) {
+      await t.within(0, t.api.take(`quiet ${at}`));
+      if (at >= 200 && (await t.within(0, t.api.take('new'))).allowed) admitted++;
+    }
+    expect([admitted, await burst(t.api, 1)]).toEqual([points, 0]);
+    expect(t.logged()).toEqual([{ limiter: t.api.name, keysMax: 20 }]);
+  },
+);
+
+it('an adapter counts denials without reporting them, also at a limit of 0 in a flood', async () => {
+  const t = rig();
+  const hits = new RateLimitStore(t.store, { local: true, keysMax: 10 });
+  hits.init({ windowMs: 1_000, ...{ limit: 0 } });
+  for (const at of numbers(100)) {
+    await hits.increment(`quiet ${at}`);
+    if (at >= 50) await hits.increment('busy');
+  }
+  expect([(await hits.get('busy')).totalHits, t.sent(report)]).toEqual([50, 0]);
+});
+
+it("the adapters take the limiter's options, and check them at once", async () => {
+  const t = rig();
+  t.inject(report, forever, 10);
+  const options = { local: true, slack: 2, waitMs: 0, whenLate: 'deny' } as const;
+  const nest = new ThrottlerStore(t.store, options);
+  for (const isBlocked of [false, false, true])
+    expect(await nest.increment('k', 5_000, 100)).toMatchObject({ isBlocked });
+  for (const wrong of [{ keysMax: 0 }, { slack: -1 }, { whenLate: 'wait' }])
+    await rejects(
+      () => rateLimitStore(t.store, { local: true, ...(wrong as object) }),
+      'invalid-config',
+      ...Object.keys(wrong),
+    );
+});
 
 it('a flood of keys sends few reports, and leaves room for the keys that need one', async () => {
   const t = setUp({ points: 5, whenLate: 'deny' });
@@ -188,7 +229,7 @@ it('express-rate-limit counts any key locally, and rejects what needs exact coun
   const { hits, init } = open({});
   init();
   for (const key of ['', 'x'.repeat(5_000)])
-    for (const totalHits of [1, 2, 3, 3])
+    for (const totalHits of [1, 2, 3, 4])
       expect(await hits.increment(key)).toMatchObject({ totalHits });
   await rejects(hits.decrement('k'), 'invalid-config', 'decrement');
   await rejects(hits.resetKey('k'), 'invalid-config', 'resetKey');
