@@ -28,7 +28,7 @@ const sectionsOf = (etcdCodes) => [
       invalid-input invalid-name item-* job-not-scheduled lock-lost lock-taken no-leader no-space
       out-of-range outcome-unknown request-too-large reserved-key step-limit store-overloaded
       subscriber-behind timeout too-many-operations unsupported-value value-too-large
-      workflow-mismatch`),
+      session-conflict workflow-mismatch`),
   },
   {
     title: 'Writing a state machine',

@@ -109,7 +109,8 @@ export function sessionStore(
 /**
  * Creates express-session's middleware, reading sessions from a copy in this process. A second cookie
  * ensures that a browser sees the changes of its earlier requests on every instance. Other changes show
- * within `staleMs`, normally within milliseconds.
+ * within `staleMs`, normally within milliseconds. A save that relied on an outdated field fails with
+ * `session-conflict`.
  *
  * @param store the backing store, which the caller must close
  * @throws QuorateError `invalid-config`
@@ -181,7 +182,7 @@ export function localSessions(
 }
 
 interface LibraryStore {
-  createSession?(request: unknown, loaded: SessionContent): SessionContent;
+  createSession?(request: { session?: SessionContent }, loaded: SessionContent): SessionContent;
   compareAndSet?(
     id: string,
     generation: string,
@@ -214,8 +215,8 @@ function storeOf(library: { readonly Store: object }, sessions: Sessions): objec
   if (createSession !== undefined)
     base.createSession = (request, loaded) => {
       const session = createSession.call(base, request, loaded);
-      sessions.adopt(loaded, session);
-      return session;
+      request.session = sessions.adopt(loaded, session);
+      return request.session;
     };
   // The one of `@fastify/session` would look for the session in this process's memory.
   base.compareAndSet = (id, generation, session, answer) =>

@@ -21,6 +21,7 @@ export const sizedFiles = [
   'test/real-disk/large-deletion.ci.test.ts',
   'test/real-disk/power-loss.ci.test.ts',
   'test/sim/seeds.ci.test.ts',
+  'test/store/adapters/request-flows.ci.test.ts',
   'test/store/fuzz/batches.ci.test.ts',
   'test/store/recovery/leader-crashes.ci.test.ts',
   'test/store/simulation/backend-faults.ci.test.ts',

@@ -253,6 +253,11 @@ export const errorCodes = {
     retryable: false,
     meaning: 'The feature is not available on plain etcd, or before an upgrade is finalized.',
   },
+  'session-conflict': {
+    retryable: false,
+    meaning:
+      'A web session was not saved, because the request used an outdated copy of it, or outlasted it.',
+  },
   'subscriber-behind': {
     retryable: false,
     meaning: 'The next messages for this subscriber are no longer retained.',

@@ -181,6 +181,7 @@ export const errorRemedies: Readonly<
   'outcome-unknown': 'Read the state to find out.',
   'native-store-required':
     'Use Quorate members, and upgrade all of them. Run `quorate finalize` if the store is older than 0.3.',
+  'session-conflict': 'Repeat the request, or call `session.reload()` before changing the session.',
   'subscriber-behind':
     'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
   'store-overloaded': 'Await earlier calls before making more, or raise `pendingBytesMax`.',

@@ -2,16 +2,13 @@
  * Expiring values for caches and sessions. Expired values are never returned, and the cluster
  * deletes them later in batches.
  */
-import { QuorateError } from '../../base/errors.ts';
-import { write } from '../../primitives/keys.ts';
-import { json, jsonText, text } from '../keys/formats.ts';
+import { json } from '../keys/formats.ts';
 import type { Keyspace } from '../keys/keyspace.ts';
-import { putOf } from '../keys/put-options.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import type { Store } from '../store.ts';
 
 /** The stored form of a value, which must stay compatible. */
-interface Kept<Value> {
+export interface Kept<Value> {
   readonly value: Value;
   /** The expiry time by the writer's clock. Absent if the value never expires. */
   readonly endsMs?: number;
@@ -19,45 +16,14 @@ interface Kept<Value> {
   readonly owner?: string | undefined;
 }
 
-/** A stored value as it was read or written. It holds text, because callers change their objects. */
-export interface Seen {
-  readonly key: string;
-  readonly text: string;
-  readonly revision: number;
-  readonly endsMs: number;
-}
-
-export interface Found<Value> {
-  readonly value: Value;
-  readonly seen: Seen;
-}
-
-interface TouchOptions {
-  /** Saves the read. */
-  readonly seen?: Seen | undefined;
-  /** Writes the change whatever the TTL. */
-  readonly isForced?: boolean | undefined;
-}
-
-const encoder = new TextEncoder();
-
-/** An extension is skipped while this fraction of the requested TTL remains, to save a write. */
-const enoughLeft = 0.95;
-/** Expiry times this close count as equal, because concurrent requests derive them from one TTL. */
-const jitterMs = 100;
-
 export class TtlMap<Value> {
   readonly #store: Store;
   readonly #kept: Keyspace<Kept<Value>>;
-  readonly #texts: Keyspace<string>;
-  readonly #prefix: string;
   readonly #call: CallOptions;
 
   constructor(store: Store, prefix: string, call: CallOptions) {
     this.#call = call;
     this.#store = store;
-    this.#prefix = prefix;
-    this.#texts = store.keyspace(prefix, text);
     this.#kept = store.keyspace(prefix, json<Kept<Value>>());
   }
 
@@ -75,84 +41,6 @@ export class TtlMap<Value> {
         { ...this.#ending(value, ttlMs), owner },
         { ...this.#call, keepMs: ttlMs },
       );
-  }
-
-  /** Like `get`, with what `touch` needs. */
-  async read(key: string): Promise<Found<Value> | undefined> {
-    const entry = await this.#texts.entry(key, this.#call);
-    return entry && this.parse(key, entry.value, entry.revision);
-  }
-
-  /** Undefined if the value has expired. @throws QuorateError `invalid-input` */
-  parse(key: string, stored: string, revision: number): Found<Value> | undefined {
-    const text = stored.startsWith('\uFEFF') ? stored.slice(1) : stored;
-    let kept: Kept<Value> | undefined;
-    try {
-      kept = this.#fresh(JSON.parse(text));
-    } catch (cause) {
-      const details = { key: this.#prefix + key, revision };
-      const message = `the value of "${details.key}" is invalid: ${(cause as Error).message}`;
-      throw new QuorateError('invalid-input', message, { cause, details });
-    }
-    if (!kept) return undefined;
-    const { value, endsMs = Number.POSITIVE_INFINITY } = kept;
-    return { value, seen: { key, text, revision, endsMs } };
-  }
-
-  /**
-   * Like `put`, with what `touch` needs. Undefined if nothing is stored.
-   *
-   * @param replaces the revision that the value must still have
-   */
-  async write(
-    key: string,
-    value: Value,
-    ttlMs: number,
-    replaces?: number,
-  ): Promise<Seen | undefined> {
-    if (ttlMs <= 0) return void (await this.#kept.delete(key, this.#call));
-    const { executor, pendingBytes } = this.#store.core;
-    const kept = this.#ending(value, ttlMs);
-    const text = jsonText(kept);
-    const at = this.#kept.part().ranges.written(key);
-    const args = {
-      changes: putOf(at, { keepMs: ttlMs }),
-      ...(replaces !== undefined && { unchanged: [{ key: at, revision: replaces }] }),
-    };
-    const { value: isWritten, revision } = await pendingBytes.guard('value', () =>
-      executor.run(write, args, this.#call, [encoder.encode(text)]),
-    );
-    return isWritten ? { key, text, revision, endsMs: kept.endsMs! } : undefined;
-  }
-
-  /** A small extension is skipped to save the write. */
-  needsTouch({ endsMs }: Seen, ttlMs: number): 'shorten' | 'extend' | undefined {
-    const leftMs = endsMs - this.#store.now().getTime();
-    if (leftMs > ttlMs + jitterMs) return 'shorten';
-    return leftMs > ttlMs * enoughLeft ? undefined : 'extend';
-  }
-
-  /** Sets a new TTL on a value that exists. The write is conditional on the revision that was read. */
-  async touch(
-    key: string,
-    ttlMs: number,
-    change: (value: Value) => Value,
-    options: TouchOptions = {},
-  ): Promise<void> {
-    if (ttlMs <= 0) return void (await this.#kept.delete(key, this.#call));
-    for (let seen = options.seen; ; seen = undefined) {
-      if (seen === undefined || seen.key !== key || seen.endsMs <= this.#store.now().getTime())
-        seen = (await this.read(key))?.seen;
-      if (seen === undefined) return;
-      const need = options.isForced ? 'change' : this.needsTouch(seen, ttlMs);
-      if (need === undefined) return;
-      const before: Kept<Value> = JSON.parse(seen.text);
-      const update = { revision: seen.revision, value: this.#ending(change(before.value), ttlMs) };
-      const written = await this.#kept.compareAndSet(key, update, { ...this.#call, keepMs: ttlMs });
-      // If a concurrent write won, give up on extending the TTL. Shortening it is retried, because
-      // the value must not outlive the earlier expiry.
-      if (written || need === 'extend') return;
-    }
   }
 
   /** @returns whether the key existed */

@@ -7,8 +7,10 @@ import * as is from '../../primitives/shape.ts';
 import { keyBytes, keyText, namedKey } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
+import { hasCode } from '../runtime/failures.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { Feed, instantOf, msSince } from './feed.ts';
+import { writePastQuota } from './past-quota.ts';
 
 /** Undefined selects all values. */
 export type Selection = Readonly<Record<'keys' | 'tags', readonly string[]>> | undefined;
@@ -80,10 +82,16 @@ export class Invalidations {
     });
   }
 
-  #write(which: Selection, options: CallOptions): Promise<unknown> {
+  async #write(which: Selection, options: CallOptions): Promise<void> {
     const body = jsonBytes({ sender: this.#sender, which });
     if (body.length > invalidationBytesMax) return this.#write(undefined, options);
-    return this.#core.executor.run(putKey, [fromText(this.#key), 0], options, [body]);
+    const key = fromText(this.#key);
+    try {
+      await this.#core.executor.run(putKey, [key, 0], options, [body]);
+    } catch (error) {
+      if (!hasCode(error, 'no-space')) throw error;
+      await writePastQuota(this.#core, key, { changes: { puts: [key] } }, body, options);
+    }
   }
 }
 

@@ -3,19 +3,19 @@ import { expect, it } from 'vitest';
 import { NodeCrypto } from '../../../src/platform/crypto/node-crypto.ts';
 import { countHits } from '../../../src/primitives/hit-count.ts';
 import { HitCounts } from '../../../src/store/adapters/hit-counts.ts';
-import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { SessionMap } from '../../../src/store/adapters/sessions/session-map.ts';
 import { forever, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
-it.each<[string, string, (map: TtlMap<string>) => Promise<unknown>]>([
+it.each<[string, string, (map: SessionMap<string>) => Promise<unknown>]>([
   ['put', 'write', (map) => map.put('k', '', 1_000)],
   ['touch', 'write', (map) => map.touch('k', 1_000, String)],
   ['clear', 'range', (map) => map.clear()],
   ['entries', 'range', (map) => all(map.entries())],
   ['unowned', 'range', (map) => all(map.unowned(''))],
-])("TtlMap.%s() ends at the adapter's timeout if its %s hangs", async (_, request, call) => {
+])("SessionMap.%s() ends at the adapter's timeout if its %s hangs", async (_, request, call) => {
   const t = rig();
-  const map = new TtlMap<string>(t.store, 'm/', { timeoutMs: 5 });
+  const map = new SessionMap<string>(t.store, 'm/', { timeoutMs: 5 });
   await map.put('k', '');
   t.inject(request, forever);
   await rejects(t.within(5, call(map)), 'timeout');

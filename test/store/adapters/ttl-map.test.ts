@@ -1,6 +1,6 @@
 /** The expiring values behind the cache and session adapters. */
 import { expect, it, vi } from 'vitest';
-import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { SessionMap } from '../../../src/store/adapters/sessions/session-map.ts';
 import type { Store } from '../../../src/store.ts';
 import { rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
@@ -9,9 +9,9 @@ const keysOf = async (store: Store) => (await all(store.entries())).map(({ key }
 
 function maps() {
   const t = rig();
-  const [map, rival] = [t.store, t.other].map((store) => new TtlMap<string>(store, 'm/', {}));
+  const [map, rival] = [t.store, t.other].map((store) => new SessionMap<string>(store, 'm/', {}));
   /** Lets another instance write just before this one's next conditional write. */
-  const overtake = (write: (rival: TtlMap<string>) => Promise<void>) =>
+  const overtake = (write: (rival: SessionMap<string>) => Promise<void>) =>
     t.inject('write', (send) => write(rival!).then(send));
   return { ...t, map: map!, overtake };
 }
@@ -85,14 +85,16 @@ it('getUnowned(), unowned() and deleteUnowned() see only values stored without a
 
 it('expires values to the millisecond, and skips a touch that barely changes the TTL', async () => {
   const t = rig();
-  const map = new TtlMap<number>(t.store, 'm/', {});
+  const map = new SessionMap<number>(t.store, 'm/', {});
   const change = vi.fn((value: number) => value + 1);
   await Promise.all([map.put('a', 0, 1_500), map.put('b', 0), map.put('c', 0), map.put('d', 0)]);
   await Promise.all([map.put('c', 0, 0), map.touch('d', 0, change), map.touch('none', 1, change)]);
   for (const ttlMs of [1_400, 1_550]) await map.touch('a', ttlMs, change);
   expect(change).not.toHaveBeenCalled();
   for (const ttlMs of [5_000, 100]) {
-    t.inject('write', (send) => new TtlMap(t.other, 'm/', {}).put('a', ttlMs, 1_500).then(send));
+    t.inject('write', (send) =>
+      new SessionMap(t.other, 'm/', {}).put('a', ttlMs, 1_500).then(send),
+    );
     await map.touch('a', ttlMs, change);
     t.seen.push(await map.get('a'));
   }
@@ -110,6 +112,8 @@ it('expires values to the millisecond, and skips a touch that barely changes the
   await Promise.all([map.put('e', 0, 1), map.put('f', 0), map.put('g', 0)]);
   await map.touch('f', 1, change);
   await t.pass(1_000);
+  expect(await keysOf(t.store)).toEqual(['m/f', 'm/g']);
+  await t.pass(300_000);
   expect(await keysOf(t.store)).toEqual(['m/g']);
   await map.clear();
   expect(await keysOf(t.store)).toEqual([]);

@@ -105,9 +105,10 @@ it('a save that has failed cannot arrive late and undo newer ones', async () => 
 it('neither can its retry after a conflict', async () => {
   const t = await setUp({ timeoutMs: 100 });
   const overlapping = new Visitor(t.ada);
-  t.freeze();
-  for (const _ of [2, 3]) await t.ada.get(t.b, 'add');
-  t.inject('write', (send) => send());
+  t.inject('write', async (send) => {
+    for (const _ of [2, 3]) await t.ada.get(t.b, 'add');
+    return send();
+  });
   t.inject('write', (send) => t.sleep(1_000).then(send));
   const failed = overlapping.get(t.a, 'save');
   await expect.poll(() => t.sent('write'), { timeout: 60_000 }).toBe(2);
@@ -193,14 +194,14 @@ it.each<[string, (request: Request, response: Response) => unknown, number]>([
     const url = await site((request, response) =>
       sessions(request, response, () => {
         t.cluster.setConnected(t.store, false);
+        const sentBefore = response.socket!.bytesWritten;
         act(request, response);
         response.end('"done"');
-        // Node itself corks a response until the next tick.
         setImmediate(() => {
           whileWriting = [
             response.headersSent,
             response.writableEnded,
-            response.writableCorked > 0,
+            response.socket!.bytesWritten === sentBefore,
           ];
         });
       }),
@@ -228,12 +229,12 @@ it('rejects a touch without an id', async () => {
   await rejects(Reflect.apply(sessions.touch, sessions, [undefined, {}]), 'invalid-name');
 });
 
-it('of two overlapping saves, the later one wins', async () => {
+it('a save from a stale copy fails its response, and the repeated request succeeds', async () => {
   const t = await setUp();
-  const overlapping = new Visitor(t.ada);
+  const forwarded = new Visitor(t.ada);
   t.freeze();
   for (const _ of [2, 3]) await t.ada.get(t.b, 'add');
-  expect([await overlapping.get(t.a, 'add'), await overlapping.get(t.b)]).toEqual([2, 2]);
+  expect([await forwarded.get(t.a, 'add'), await forwarded.get(t.a, 'add')]).toEqual(['500', 4]);
 });
 
 it("bypasses the copy after this instance's own write, and for reload()", async () => {

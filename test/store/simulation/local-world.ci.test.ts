@@ -1,7 +1,7 @@
 /** The local calls keep their promises under simulated faults, and each checker catches a planted bug. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
-import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { SessionMap } from '../../../src/store/adapters/sessions/session-map.ts';
 import { Subscriber } from '../../../src/store/channels/subscriber.ts';
 import { bytes, text } from '../../../src/store/keys/formats.ts';
 import { CachedValues } from '../../../src/store/local/cached-values.ts';
@@ -54,19 +54,16 @@ const bugs = {
     });
   },
   'own changes': () => {
-    const { stampFor } = LocalSessions.prototype;
-    vi.spyOn(LocalSessions.prototype, 'stampFor').mockImplementation(function (
-      this: LocalSessions,
-      visit,
-      session,
-    ) {
-      return visit.matched ? undefined : stampFor.call(this, visit, session);
+    const { get } = LocalSessions.prototype;
+    vi.spyOn(LocalSessions.prototype, 'get').mockImplementation(function (this: LocalSessions, id) {
+      this.entering &&= { stamp: 'any', stamper: () => 'any' };
+      return get.call(this, id);
     });
   },
   'no revival': () => {
-    const { write } = TtlMap.prototype;
-    vi.spyOn(TtlMap.prototype, 'write').mockImplementation(function (
-      this: TtlMap<unknown>,
+    const { write } = SessionMap.prototype;
+    vi.spyOn(SessionMap.prototype, 'write').mockImplementation(function (
+      this: SessionMap<unknown>,
       key,
       value,
       ttlMs,

@@ -59,7 +59,7 @@ export class Visitor {
       if (value) this.jar.set(name, value);
       else this.jar.delete(name);
     }
-    return response.json();
+    return response.ok ? response.json() : String(response.status);
   }
 }
 

@@ -1,7 +1,8 @@
 /** Wraps express-session and `@fastify/session`, to read a request's stamp and set its response's. */
 import onHeaders from 'on-headers';
 import type { Crypto } from '../../../ports/crypto.ts';
-import { holdResponse, type Response } from './hold-response.ts';
+import { untracked } from './field-use.ts';
+import { addCookie, holdResponse, type Response } from './hold-response.ts';
 import type { LocalSessions, Visit } from './local-sessions.ts';
 import { cookieOf, type Stamper, stamperOf } from './stamp.ts';
 
@@ -14,7 +15,7 @@ interface Cookie {
 
 interface Request {
   readonly headers: { readonly cookie?: unknown };
-  readonly session?: { readonly cookie?: Cookie } | null;
+  session?: { readonly cookie?: Cookie; save?(done: Next): unknown } | null;
   readonly sessionID?: string;
   /** Set by cookie-parser. */
   readonly secret?: unknown;
@@ -53,6 +54,15 @@ interface Stamping {
 interface StampedVisit extends Visit {
   /** The session's cookie at the start, whose attributes clear the stamp once the session is gone. */
   cookie?: Cookie | undefined;
+  /** The stamp that the response sets, and its header. */
+  sent?: { readonly stamp: string; readonly header: string };
+}
+
+/** One request with its response. */
+interface Exchange {
+  readonly request: Request;
+  readonly response: Response;
+  readonly visit: StampedVisit;
 }
 
 export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options }: Wrapping) {
@@ -68,14 +78,49 @@ export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options
       return middleware(request, response, next);
     const stamper = configured ?? stamperOf(crypto, request.secret);
     const visit = enter(stamping, stamper, request, response);
-    holdResponse(response, () => sessions.writing(request.sessionID, request.session));
+    const exchange = { request, response, visit };
+    holdResponse(response, {
+      beforeFirstByte(isEnding) {
+        if (!isEnding) storeEarly(stamping, exchange, options.unset === 'destroy');
+        // The session may have changed since an explicit `writeHead()`.
+        const header = response.headersSent ? stampHeader(stamping, exchange) : undefined;
+        if (header !== undefined) addCookie(response, header);
+        return sessions.writing(request.sessionID, request.session);
+      },
+      cookieOnFailure: () => visit.sent?.header,
+    });
     during(sessions, visit, () =>
       middleware(request, response, (error) => {
+        // The library also calls this to report a failed save.
+        if (visit.cookie !== undefined) return next(error);
         entered(sessions, visit, request);
+        // The library hashes the whole session in these, which is no read by the application.
+        for (const method of ['end', 'writeHead'] as const) {
+          const call = response[method];
+          const hashing = (...args: unknown[]) =>
+            untracked(request.session, () => Reflect.apply(call, response, args));
+          if (typeof call === 'function') response[method] = hashing;
+        }
         next(error);
       }),
     );
   };
+}
+
+/** The library stores a session when the response ends, but a browser may have all of a stream before then. */
+function storeEarly(stamping: Stamping, exchange: Exchange, destroysUnset: boolean): void {
+  const { sessions } = stamping;
+  const { request, response, visit } = exchange;
+  if (visit.cookie === undefined) return;
+  // The library decides with the headers whether a new session is kept.
+  if (!response.headersSent) response.writeHead(response.statusCode);
+  const { session, sessionID: id } = request;
+  const report = (error: unknown): void => sessions.reportEarlyFailure(error);
+  if (session) {
+    const needsSave = sessions.isChanged(session) ?? setsSessionCookie(stamping, response);
+    if (needsSave) session.save?.((error) => error && report(error));
+  } else if (destroysUnset && id && !sessions.writing(id, undefined))
+    sessions.destroy(id).catch(report);
 }
 
 export function wrapFastify(library: FastifyLibrary, { sessions, crypto, options }: Wrapping) {
@@ -96,8 +141,7 @@ export function wrapFastify(library: FastifyLibrary, { sessions, crypto, options
       if (error) return done(error);
       stamper = stamperOf(crypto, Object(options.secret).sign?.('stamp') ?? options.secret);
       fastify.addHook('onRequest', (request, _reply, next) => {
-        entered(sessions, visits.get(request)!, request);
-        followReloads(sessions, stamper, request);
+        adopted(sessions, visits.get(request)!, request);
         next();
       });
       const { decryptSession } = fastify;
@@ -126,11 +170,18 @@ function reread(
 ): void {
   during(sessions, visit, () =>
     read((error) => {
-      entered(sessions, visit, request);
-      followReloads(sessions, visit.stamper, request);
+      adopted(sessions, visit, request);
       next(error);
     }),
   );
+}
+
+/** Fastify has made its object from what was read. */
+function adopted(sessions: LocalSessions, visit: Visit, request: Request): void {
+  entered(sessions, visit, request);
+  if (request.session && visit.loaded)
+    request.session = sessions.adopt(visit.loaded, request.session);
+  followReloads(sessions, visit.stamper, request);
 }
 
 function during(sessions: LocalSessions, visit: Visit, read: () => void): void {
@@ -159,27 +210,15 @@ function followReloads(sessions: LocalSessions, stamper: Stamper, request: Reque
 }
 
 function enter(
-  { sessions, name, serialize }: Stamping,
+  stamping: Stamping,
   stamper: Stamper,
   request: Request,
   response: Response,
 ): StampedVisit {
-  const stampName = `${name}.stamp`;
-  const visit: StampedVisit = { stamp: cookieOf(request.headers.cookie, stampName), stamper };
+  const visit = { stamp: cookieOf(request.headers.cookie, `${stamping.name}.stamp`), stamper };
   onHeaders(response, () => {
-    // The path has no session, or the read failed.
-    if (visit.cookie === undefined) return;
-    const stamp = sessions.stampFor(visit, request.session);
-    if (stamp === undefined) return;
-    const cookies = [response.getHeader('set-cookie') ?? []].flat().map(String);
-    // The library withholds a secure cookie from a plain connection.
-    if (stamp !== '' && !visit.loaded && !cookies.some((each) => each.startsWith(`${name}=`)))
-      return;
-    const attributes =
-      stamp === ''
-        ? { ...visit.cookie.toJSON(), expires: new Date(0) }
-        : (request.session?.cookie?.toJSON?.() ?? visit.cookie.toJSON());
-    response.setHeader('Set-Cookie', [...cookies, serialize(stampName, stamp, attributes)]);
+    const header = stampHeader(stamping, { request, response, visit });
+    if (header !== undefined) response.setHeader('Set-Cookie', [...cookiesOf(response), header]);
   });
   return visit;
 }
@@ -187,5 +226,29 @@ function enter(
 function entered(sessions: LocalSessions, visit: StampedVisit, { session }: Request): void {
   sessions.entering = undefined;
   visit.cookie = session?.cookie;
-  if (session && visit.loaded) sessions.adopt(visit.loaded, session);
+}
+
+/** The `Set-Cookie` header for the session's stamp, unless the browser has it or is already sent it. */
+function stampHeader(stamping: Stamping, exchange: Exchange): string | undefined {
+  const { request, response, visit } = exchange;
+  // The path has no session, or the read failed.
+  if (visit.cookie === undefined) return undefined;
+  const stamp = stamping.sessions.stampFor(visit, request.session);
+  if (stamp === undefined || stamp === visit.sent?.stamp) return undefined;
+  // The library withholds a secure cookie from a plain connection.
+  if (stamp !== '' && !visit.loaded && !setsSessionCookie(stamping, response)) return undefined;
+  const attributes =
+    stamp === ''
+      ? { ...visit.cookie.toJSON(), expires: new Date(0) }
+      : (request.session?.cookie?.toJSON?.() ?? visit.cookie.toJSON());
+  visit.sent = { stamp, header: stamping.serialize(`${stamping.name}.stamp`, stamp, attributes) };
+  return visit.sent.header;
+}
+
+function cookiesOf(response: Response): string[] {
+  return [response.getHeader('set-cookie') ?? []].flat().map(String);
+}
+
+function setsSessionCookie({ name }: Stamping, response: Response): boolean {
+  return cookiesOf(response).some((each) => each.startsWith(`${name}=`));
 }

@@ -1,42 +1,89 @@
 /**
- * Holds a response back until its session is stored. express-session sends the headers while it writes,
- * and a browser follows a redirect at once. That request would read the old session and bring back its
- * stamp, with which later ones would trust a stale copy.
+ * Holds a response back until its session is stored, and replaces it with an error if that fails.
+ * express-session sends the headers while it writes, and a browser follows a redirect at once. That request
+ * would read the old session and bring back its stamp, with which later ones would trust a stale copy.
  */
 import type onHeaders from 'on-headers';
 
 export type Response = Parameters<typeof onHeaders>[0];
 
-/** @param writing the session's write in flight; it is asked once, before the first bytes leave */
-export function holdResponse(
-  response: Response,
-  writing: () => Promise<unknown> | undefined,
-): void {
+export interface Hold {
+  /** Called once. Returns the session's write in flight, whose own caller reports its error. */
+  beforeFirstByte(isEnding: boolean): Promise<unknown> | undefined;
+  /** The `Set-Cookie` header of the response that replaces a failed one. */
+  cookieOnFailure(): string | undefined;
+}
+
+/** `flush` is added by a compressor. */
+const sendingMethods = ['write', 'flush', 'flushHeaders', 'end'];
+/**
+ * Beyond this, `write()` asks its caller to wait. It exceeds any stream's high-water mark, so passing the
+ * data on leads to a real `drain`, also through a compressor.
+ */
+const heldBytesMax = 2 ** 20;
+
+export function holdResponse(response: Response, hold: Hold): void {
   // The stand-in response of a WebSocket's handshake is not a stream.
   if (typeof response.cork !== 'function') return;
-  const { write, end } = response;
-  let hasAsked = false;
-  let held: Promise<void> | undefined;
+  let state: 'unsent' | 'held' | 'released' = 'unsent';
+  let heldBytes = 0;
+  const heldCalls: (() => unknown)[] = [];
+
   const release = (): void => {
-    held = undefined;
-    response.uncork();
+    state = 'released';
+    try {
+      for (const call of heldCalls.splice(0)) call();
+    } catch (error) {
+      response.destroy(error as Error);
+    }
   };
-  const ask = (): void => {
-    hasAsked = true;
-    // The write's own caller gets its error.
-    held = writing()?.then(release, release);
-    if (held !== undefined) response.cork();
+  const begin = (isEnding: boolean): void => {
+    const writing = hold.beforeFirstByte(isEnding);
+    state = writing === undefined ? 'released' : 'held';
+    writing?.then(release, () => fail(response, hold.cookieOnFailure(), release));
+    // Later handlers must see that the request has been answered.
+    if (writing !== undefined && !response.headersSent) response.writeHead(response.statusCode);
   };
-  response.write = (...args: unknown[]) => {
-    if (!hasAsked) ask();
-    return Reflect.apply(write, response, args);
+
+  for (const method of sendingMethods) {
+    const send: unknown = Reflect.get(response, method);
+    if (typeof send !== 'function') continue;
+    Reflect.set(response, method, (...args: unknown[]) => {
+      if (state === 'unsent') begin(method === 'end');
+      if (state === 'released') return Reflect.apply(send, response, args);
+      heldCalls.push(() => Reflect.apply(send, response, args));
+      if (method !== 'write') return response;
+      heldBytes += Object(args[0]).length ?? 0;
+      return heldBytes < heldBytesMax;
+    });
+  }
+}
+
+/** Adds a cookie to headers that `writeHead()` has formatted, but not sent. Node has no method for that. */
+export function addCookie(response: Response, cookie: string): void {
+  const formatted: unknown = Reflect.get(response, '_header');
+  if (typeof formatted === 'string')
+    Reflect.set(
+      response,
+      '_header',
+      formatted.replace(/\r\n$/, () => `Set-Cookie: ${cookie}\r\n\r\n`),
+    );
+}
+
+/**
+ * The headers can no longer be changed, so the error goes straight to the socket. Only closing it would make
+ * a browser repeat the request by itself.
+ */
+function fail(response: Response, cookie: string | undefined, done: () => void): void {
+  const { socket, req: request } = response;
+  const destroy = (): void => {
+    response.destroy();
+    done();
   };
-  response.end = (...args: unknown[]) => {
-    if (!hasAsked) ask();
-    if (held === undefined) return Reflect.apply(end, response, args);
-    // Ending would uncork it. Later handlers must still see that the request has been answered.
-    if (!response.headersSent) response.writeHead(response.statusCode);
-    held.then(() => Reflect.apply(end, response, args)).catch((error) => response.destroy(error));
-    return response;
-  };
+  response.statusCode = 500;
+  const canReplace = request?.httpVersionMajor === 1 && socket?.writable && 'remotePort' in socket;
+  if (!canReplace) return destroy();
+  const lines = ['HTTP/1.1 500 Internal Server Error', 'Connection: close', 'Content-Length: 0'];
+  if (cookie !== undefined) lines.push(`Set-Cookie: ${cookie}`);
+  socket.end(`${lines.join('\r\n')}\r\n\r\n`, destroy);
 }

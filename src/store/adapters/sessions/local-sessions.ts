@@ -1,22 +1,18 @@
 /**
  * Sessions that are read from the local copy if it matches the browser's stamp, and otherwise from the
- * store. A loaded session is saved only while it exists, so a stale read cannot revive it.
+ * store. `OpenSession` keeps a save from undoing what a stale read has missed.
  */
 import { ChurnMap } from '../../../base/churn-map.ts';
-import { hasCode } from '../../runtime/failures.ts';
-import type { RetryingClient } from '../../runtime/retrying-client.ts';
+import type { Logger } from '../../../ports/logger.ts';
 import type { Store } from '../../store.ts';
-import { type Found, type Seen, TtlMap } from '../ttl-map.ts';
+import { Extensions } from './extensions.ts';
+import { FieldUse, tracked } from './field-use.ts';
 import { Mirror, type MirrorSettings } from './mirror.ts';
-import { replaceSession } from './replace.ts';
+import { type Loaded, OpenSession, type SessionHost } from './open-session.ts';
+import { Overlaps } from './overlaps.ts';
+import { SessionMap } from './session-map.ts';
 import { contentsOf, type Stamper } from './stamp.ts';
-import {
-  lifetimeMs,
-  type SessionContent,
-  type SessionSettings,
-  type Sessions,
-  withCookieOf,
-} from './stored-sessions.ts';
+import type { SessionContent, SessionSettings, Sessions } from './stored-sessions.ts';
 
 /** One request. */
 export interface Visit {
@@ -28,91 +24,58 @@ export interface Visit {
   matched?: { readonly id: string; readonly contents: string };
 }
 
-/** What a session object was read as, or last saved as. */
-interface Basis {
-  readonly id: string;
-  readonly contents: string;
-  /** The mirror's count of writes at that time. */
-  readonly writes: number;
-  /** Undefined until a save has succeeded. */
-  seen: Seen | undefined;
-  wasStored: boolean;
-  hasFailed?: true;
-  saving?: Promise<unknown> | undefined;
-}
-
-/** Further extensions are left to later requests, which bounds them in an outage. */
-const extensionsMax = 1_000;
-
 export class LocalSessions implements Sessions {
-  readonly map: TtlMap<SessionContent>;
+  readonly map: SessionMap<SessionContent>;
   /** The libraries pass no request to `get`, but call it synchronously. Other reads are exact. */
   entering: Visit | undefined;
-  readonly #client: RetryingClient;
-  readonly #ttlMs: number;
+  readonly #logger: Logger;
+  readonly #host: SessionHost;
   readonly #mirror: Mirror;
-  readonly #bases = new WeakMap<SessionContent, Basis>();
+  readonly #extensions: Extensions;
+  /** By the result of `get`, the library's object, and the application's view of it. */
+  readonly #open = new WeakMap<SessionContent, OpenSession>();
   readonly #destroying = new ChurnMap<string | undefined, Promise<void>>();
-  readonly #extending = new Set<string>();
-  readonly #extended = new WeakSet<Seen>();
 
   constructor(store: Store, settings: SessionSettings & MirrorSettings) {
-    this.map = new TtlMap(store, settings.prefix, settings.call);
-    this.#client = store.core.client;
-    this.#ttlMs = settings.ttlMs;
+    const { client, logger } = store.core;
+    const map = new SessionMap<SessionContent>(store, settings.prefix, settings.call);
+    this.map = map;
+    this.#logger = logger;
+    this.#host = { map, overlaps: new Overlaps(client, map), ttlMs: settings.ttlMs };
     this.#mirror = new Mirror(store.core, settings);
+    this.#extensions = new Extensions(client, map);
   }
 
   get(id: string): SessionContent | Promise<SessionContent | undefined> {
     const visit = this.entering;
     this.entering = undefined;
-    const { writes } = this.#mirror;
-    const loaded = ({ value, seen }: Found<SessionContent>): SessionContent => {
-      const contents = visit?.matched?.contents ?? contentsOf(value);
-      this.#bases.set(value, { id, contents, writes, seen, wasStored: true });
-      if (visit) visit.loaded = value;
-      return value;
-    };
-    const local = visit && this.#readLocally(id, visit);
-    if (visit) this.#mirror[local ? 'hits' : 'misses']++;
-    if (local) return loaded(local);
-    return this.map.read(id).then((found) => (found?.value ? loaded(found) : undefined));
+    if (visit === undefined) return this.#readExactly(id, undefined);
+    const local = this.#readLocally(id, visit);
+    this.#mirror[local ? 'hits' : 'misses']++;
+    return local ?? this.#readExactly(id, visit);
   }
 
-  adopt(loaded: SessionContent, session: SessionContent): void {
-    const basis = this.#bases.get(loaded);
-    if (basis !== undefined && !this.#bases.has(session)) this.#bases.set(session, basis);
+  adopt<Session extends SessionContent>(loaded: SessionContent, session: Session): Session {
+    const open = this.#open.get(loaded);
+    if (open === undefined || this.#open.has(session)) return session;
+    open.object = session;
+    open.use = new FieldUse();
+    const view = tracked(session, open.use);
+    this.#open.set(session, open).set(view, open);
+    return view;
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
-    const contents = contentsOf(session);
-    const before = this.#basisOf(id, session);
+    const open = this.#openAs(id, session);
+    const contents = contentsOf(open.object);
     // With `resave`, and by default in Fastify, every request saves.
-    if (before?.seen && before.contents === contents) return this.touch(id, session, contents);
-    const ttlMs = lifetimeMs(session, this.#ttlMs);
-    return this.#save(id, session, contents, async (basis) => {
-      basis.seen = await (basis.wasStored || generation !== undefined
-        ? replaceSession(this.map, { id, session, ttlMs, generation, known: before?.seen })
-        : this.map.write(id, session, ttlMs));
-      basis.wasStored = true;
-      return basis.seen?.revision;
-    });
+    if (open.seen && open.contents === contents) return this.#touch(open, contents);
+    return this.#bypassCopy(open, open.save(contents, generation));
   }
 
-  touch(
-    id: string,
-    session: SessionContent,
-    contents = contentsOf(session),
-  ): Promise<void> | undefined {
-    if (this.#extendIfUnchanged(id, session, contents)) return undefined;
-    const ttlMs = lifetimeMs(session, this.#ttlMs);
-    const before = this.#basisOf(id, session);
-    // The response to a failed save must not wait for the store a second time.
-    if (before?.contents === contents && before.hasFailed) return undefined;
-    const how = { seen: before?.seen, isForced: before && before.contents !== contents };
-    return this.#save(id, session, contents, () =>
-      this.map.touch(id, ttlMs, withCookieOf(session), how),
-    );
+  touch(id: string, session: SessionContent): Promise<void> | undefined {
+    const open = this.#openAs(id, session);
+    return this.#touch(open, contentsOf(open.object));
   }
 
   destroy(id: string): Promise<void> {
@@ -132,7 +95,18 @@ export class LocalSessions implements Sessions {
     id: string | undefined,
     session: SessionContent | null | undefined,
   ): Promise<unknown> | undefined {
-    return this.#destroying.get(id) ?? (session ? this.#bases.get(session)?.saving : undefined);
+    return this.#destroying.get(id) ?? (session ? this.#open.get(session)?.writing : undefined);
+  }
+
+  /** Whether a session has changed since its read or last write. Undefined if it has had neither. */
+  isChanged(session: SessionContent): boolean | undefined {
+    const open = this.#open.get(session);
+    return open && open.contents !== contentsIfJson(open.object);
+  }
+
+  /** For a write that the library did not start, and so does not report. */
+  reportEarlyFailure(err: unknown): void {
+    this.#logger.warn({ err }, 'a response failed, because its session could not be stored');
   }
 
   /**
@@ -140,84 +114,86 @@ export class LocalSessions implements Sessions {
    * not repeated, because a slow response would replace the stamp of a later change.
    */
   stampFor(visit: Visit, session: SessionContent | null | undefined): string | undefined {
-    const basis = session ? this.#bases.get(session) : undefined;
-    if (!session || !basis || this.#mirror.lastWrite(basis.id) > basis.writes)
-      return visit.stamp === undefined && visit.loaded === undefined ? undefined : '';
-    const { id, seen } = basis;
-    let contents: string;
-    try {
-      contents = contentsOf(session);
-    } catch {
-      // The save reports that the session is not JSON, and its error page needs headers too.
-      return '';
+    const open = session ? this.#open.get(session) : undefined;
+    if (open === undefined || this.#mirror.lastWrite(open.id) > open.writes) {
+      const mayHaveStamp = visit.stamp !== undefined || visit.loaded !== undefined;
+      return mayHaveStamp ? '' : undefined;
     }
+    const { id, seen } = open;
+    const contents = contentsIfJson(open.object);
+    if (contents === undefined) return '';
     const isMatched = visit.matched?.id === id && visit.matched.contents === contents;
     const stamp = isMatched ? visit.stamp : visit.stamper(id, contents);
     // The stamp's expiry follows that of the stored session.
-    const isExtended = seen && this.map.needsTouch(seen, lifetimeMs(session, this.#ttlMs));
+    const isExtended = seen && this.map.needsTouch(seen, open.ttlMs);
     return stamp !== visit.stamp || isExtended ? stamp : undefined;
   }
 
-  #readLocally(id: string, visit: Visit): Found<SessionContent> | undefined {
+  #readLocally(id: string, visit: Visit): SessionContent | undefined {
     const copy = visit.stamp ? this.#mirror.get(id) : undefined;
     const found = copy && this.map.parse(id, copy.text, copy.revision);
-    if (!copy || !found?.value) return undefined;
-    const contents = contentsOf(found.value);
+    if (!copy || !found?.value || !(this.map.leftMs(found.seen) > 0)) return undefined;
+    const { value, seen } = found;
+    const contents = contentsOf(value);
     // Saves an HMAC per request. The stamp differs again only with another secret.
     if (copy.stamp !== visit.stamp) copy.stamp = visit.stamper(id, contents);
     if (copy.stamp !== visit.stamp) return undefined;
     visit.matched = { id, contents };
-    return found;
+    visit.loaded = value;
+    const localRead = this.#host.overlaps.noteRead(copy);
+    this.#opened(id, value, { seen, contents, localRead }).writes = this.#mirror.writes;
+    return value;
   }
 
-  #basisOf(id: string, session: SessionContent): Basis | undefined {
-    const basis = this.#bases.get(session);
-    return basis?.id === id ? basis : undefined;
+  async #readExactly(id: string, visit: Visit | undefined): Promise<SessionContent | undefined> {
+    const { writes } = this.#mirror;
+    const reading = this.map.read(id);
+    const found = await (visit ? this.#mirror.fill(id, reading) : reading);
+    if (!found?.value) return undefined;
+    const { value, seen } = found;
+    if (visit) visit.loaded = value;
+    const loaded = { seen, contents: contentsOf(value), localRead: undefined };
+    this.#opened(id, value, loaded).writes = writes;
+    return value;
   }
 
-  #save(
-    id: string,
-    session: SessionContent,
-    contents: string,
-    write: (basis: Basis) => Promise<unknown>,
-  ) {
-    const before = this.#basisOf(id, session);
-    const wasStored = before?.wasStored === true;
-    const basis: Basis = {
-      id,
-      contents,
-      wasStored,
-      seen: undefined,
-      writes: this.#mirror.writes + 1,
-    };
-    this.#bases.set(session, basis);
-    // A save can take several attempts, and the next one of the same request must not overtake it.
-    const start = () => write(basis);
-    basis.saving = before?.saving?.then(start, start) ?? start();
-    basis.saving.catch(() => (basis.hasFailed = true));
-    return this.#mirror.bypass(id, basis.saving).finally(() => (basis.saving = undefined));
+  #opened(id: string, session: SessionContent, loaded?: Loaded): OpenSession {
+    const open = new OpenSession(this.#host, id, session, loaded);
+    this.#open.set(session, open);
+    return open;
   }
 
-  /** No response waits for an extension, and the copy stays in use, so pages load in an outage. */
-  #extendIfUnchanged(id: string, session: SessionContent, contents: string): boolean {
-    const basis = this.#basisOf(id, session);
-    const ttlMs = lifetimeMs(session, this.#ttlMs);
-    if (basis?.seen === undefined || basis.contents !== contents || !(ttlMs > 0)) return false;
-    const extending = this.#extending;
-    const { seen } = basis;
-    const need = this.map.needsTouch(seen, ttlMs);
-    if (need !== 'extend') return need === undefined;
-    if (extending.has(id) || extending.size >= extensionsMax) return true;
-    extending.add(id);
-    // An object that outlives its request, as for a WebSocket, has an old revision after one extension.
-    const isReused = this.#extended.has(seen);
-    this.#extended.add(seen);
-    this.map
-      .touch(id, ttlMs, withCookieOf(session), isReused ? {} : { seen })
-      .catch((error: unknown) =>
-        this.#client.report({ action: 'extend a session' }, error, hasCode(error, 'closing')),
-      )
-      .finally(() => extending.delete(id));
-    return true;
+  /** An object that was read under another id is a new session. */
+  #openAs(id: string, session: SessionContent): OpenSession {
+    const open = this.#open.get(session);
+    return open !== undefined && open.id === id ? open : this.#opened(id, session);
+  }
+
+  #touch(open: OpenSession, contents: string): Promise<void> | undefined {
+    const { seen, ttlMs } = open;
+    const isUnchanged = open.contents === contents;
+    // The response to a failed save must not wait for the store a second time.
+    if (isUnchanged && (open.hasFailed || open.hasOthersCookie)) return undefined;
+    if (isUnchanged && seen !== undefined && ttlMs > 0) {
+      const need = this.map.needsTouch(seen, ttlMs);
+      if (need === undefined) return undefined;
+      if (need === 'extend') return this.#extensions.extend(open, seen);
+    }
+    return this.#bypassCopy(open, open.touch(contents));
+  }
+
+  #bypassCopy(open: OpenSession, writing: Promise<unknown>): Promise<void> {
+    const bypassing = this.#mirror.bypass(open.id, writing);
+    open.writes = this.#mirror.writes;
+    return bypassing;
+  }
+}
+
+/** The save reports a session that is not JSON, and its error page needs headers too. */
+function contentsIfJson(session: SessionContent): string | undefined {
+  try {
+    return contentsOf(session);
+  } catch {
+    return undefined;
   }
 }

@@ -1,5 +1,9 @@
-/** This process's copy of the stored sessions. Only the feed fills it, so a slow read cannot put old data back. */
+/**
+ * This process's copy of the stored sessions. The feed keeps it current. A read adds a missing session only
+ * if the feed saw no change of it meanwhile, so a slow read cannot put old data back.
+ */
 import { LRUCache } from 'lru-cache';
+import { ChurnMap } from '../../../base/churn-map.ts';
 import { joinBytes } from '../../../base/join-bytes.ts';
 import { rangeRequest } from '../../../mvcc/make-request.ts';
 import type { KeyValue } from '../../../mvcc/request.ts';
@@ -9,7 +13,9 @@ import { Pager } from '../../keys/pager.ts';
 import { Ranges } from '../../keys/ranges.ts';
 import { Feed } from '../../local/feed.ts';
 import { localStateOf } from '../../local/local-state.ts';
+import { ownText } from '../../local/own-text.ts';
 import type { Core } from '../../runtime/core.ts';
+import type { Found } from './session-map.ts';
 
 export interface MirrorSettings {
   readonly prefix: string;
@@ -17,10 +23,12 @@ export interface MirrorSettings {
   readonly bytesMax: number;
 }
 
-interface Copy {
+export interface Copy {
   readonly text: string;
   readonly revision: number;
   stamp: string | undefined;
+  /** Once it has left the mirror: the last monotonic time at which it was proven current. */
+  provenMs: number | undefined;
 }
 
 /** A write by this process. The copy is bypassed until it has reached the revision, or is proven later. */
@@ -46,13 +54,18 @@ export class Mirror {
   readonly #ranges: Ranges;
   readonly #copies: LRUCache<string, Copy>;
   readonly #ownWrites = new LRUCache<string, OwnWrite>({ max: ownWritesMax });
+  /** The reads that may add a session. A change of the session removes its entry. */
+  #reads = new ChurnMap<string, Promise<unknown>>();
   #ownClear: OwnWrite | undefined;
 
   constructor(core: Core, { prefix, staleMs, bytesMax }: MirrorSettings) {
     this.name = prefix;
     this.#core = core;
     this.#ranges = new Ranges({ prefix: keyBytes(prefix), own: false });
-    this.#copies = new LRUCache({ maxSize: bytesMax });
+    this.#copies = new LRUCache<string, Copy>({
+      maxSize: bytesMax,
+      dispose: (copy) => (copy.provenMs = this.feed.provenAt?.monotonicMs),
+    });
     const action = 'follow the sessions';
     this.feed = new Feed(core.client, {
       range: this.#ranges.range({}),
@@ -60,8 +73,12 @@ export class Mirror {
       staleMs,
       action,
       reset: ({ revision }) => this.#load(revision),
-      apply: ({ type, kv }) =>
-        type === 'put' ? this.#put(kv) : this.#copies.delete(this.#ranges.name(kv.key)),
+      apply: ({ type, kv }) => {
+        const id = this.#ranges.name(kv.key);
+        this.#reads.take(id);
+        if (type === 'put') this.#put(kv);
+        else this.#copies.delete(id);
+      },
     });
     localStateOf(core).copies.push(this);
     if (staleMs > 0) void core.client.persist({ action }, () => this.#start());
@@ -76,6 +93,26 @@ export class Mirror {
     const isUsable =
       this.feed.isFresh() && this.#has(this.#ownWrites.peek(id)) && this.#has(this.#ownClear);
     return isUsable ? this.#copies.get(id) : undefined;
+  }
+
+  /** Adds the result of an exact read, so that active sessions displace idle ones in a full copy. */
+  async fill<Value>(
+    id: string,
+    reading: Promise<Found<Value> | undefined>,
+  ): Promise<Found<Value> | undefined> {
+    if (this.feed.provenAt === undefined || this.#copies.has(id) || this.#reads.get(id))
+      return reading;
+    this.#reads.set(id, reading);
+    try {
+      const found = await reading;
+      if (found !== undefined && this.#reads.get(id) === reading) {
+        const { text, revision } = found.seen;
+        this.#add(id, text, revision, keyBytes(text).length);
+      }
+      return found;
+    } finally {
+      if (this.#reads.get(id) === reading) this.#reads.take(id);
+    }
   }
 
   /** The value of `writes` at this process's last write of the session. */
@@ -119,6 +156,7 @@ export class Mirror {
     const pager = new Pager(keysPerPage);
     let { key, rangeEnd: end } = this.#ranges.range({});
     this.#copies.clear();
+    this.#reads = new ChurnMap();
     for (let bytes = 0; bytes < this.#copies.maxSize; await nextSlice(clock)) {
       const { kvs, more } = await pager.read(keysPerPage, (limit) =>
         client.page(rangeRequest(key, { end, limit, revision })),
@@ -130,12 +168,18 @@ export class Mirror {
   }
 
   #put({ key, value, modRevision }: KeyValue): number {
-    const text = keyText(value);
+    return this.#add(this.#ranges.name(key), keyText(value), modRevision, value.length);
+  }
+
+  /** @returns the size that counts towards `bytesMax` */
+  #add(id: string, text: string, revision: number, utf8Bytes: number): number {
     // One character beyond ASCII can double the size of the whole string.
-    const size = entryBytes + key.length + text.length * (text.length === value.length ? 1 : 2);
+    const textBytes = text.length * (text.length === utf8Bytes ? 1 : 2);
+    const size = entryBytes + this.name.length + id.length + textBytes;
+    // An id from a cookie is a slice of the whole header.
     this.#copies.set(
-      this.#ranges.name(key),
-      { text, revision: modRevision, stamp: undefined },
+      ownText(id),
+      { text, revision, stamp: undefined, provenMs: undefined },
       { size },
     );
     return size;

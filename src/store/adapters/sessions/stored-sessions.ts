@@ -1,8 +1,9 @@
 /** The sessions in the store, read and written exactly. */
+import { durationMsMax } from '../../check-number.ts';
 import type { CallOptions } from '../../runtime/options.ts';
 import type { Store } from '../../store.ts';
-import { type Seen, TtlMap } from '../ttl-map.ts';
 import { replaceSession } from './replace.ts';
+import { type Seen, SessionMap } from './session-map.ts';
 
 /** The session fields that the store reads. */
 export interface SessionContent {
@@ -11,10 +12,10 @@ export interface SessionContent {
 
 /** What a library's store is built on. A result that needs no call to the store is not a promise. */
 export interface Sessions {
-  readonly map: TtlMap<SessionContent>;
+  readonly map: SessionMap<SessionContent>;
   get(id: string): SessionContent | Promise<SessionContent | undefined>;
-  /** The library has made its own object from the result of `get`. */
-  adopt(loaded: SessionContent, session: SessionContent): void;
+  /** The library has made its own object from the result of `get`. Returns the one for the application. */
+  adopt<Session extends SessionContent>(loaded: SessionContent, session: Session): Session;
   /** @param generation makes the save conditional, see `replaceSession` */
   set(id: string, session: SessionContent, generation?: string): Promise<void>;
   touch(id: string, session: SessionContent): Promise<void> | undefined;
@@ -28,9 +29,24 @@ export interface SessionSettings {
   readonly call: CallOptions;
 }
 
-export function lifetimeMs({ cookie }: SessionContent, ttlMs: number): number {
-  const expires = cookie?.expires ?? undefined;
-  return expires === undefined ? ttlMs : new Date(expires).getTime() - Date.now();
+/**
+ * How long the library wants a session kept. Without a valid date, as after `expires = false`, that is `ttlMs`.
+ *
+ * @param seen what the session was read as. If its expiry has passed since, it is renewed: the library does
+ *   so only when the response ends, which is too late for an explicit `save()`.
+ */
+export function lifetimeMs({ cookie }: SessionContent, ttlMs: number, seen?: Seen): number {
+  const expiresMs = expiresMsOf(cookie);
+  if (Number.isNaN(expiresMs)) return ttlMs;
+  const leftMs = Math.min(expiresMs - Date.now(), durationMsMax);
+  if (leftMs > 0 || seen === undefined) return leftMs;
+  const loaded = JSON.parse(seen.text).value?.cookie;
+  const hasPassed = expiresMsOf(loaded) === expiresMs && loaded.originalMaxAge > 0;
+  return hasPassed ? loaded.originalMaxAge : leftMs;
+}
+
+function expiresMsOf(cookie: SessionContent['cookie']): number {
+  return cookie?.expires ? new Date(cookie.expires).getTime() : Number.NaN;
 }
 
 /** A touch changes only the cookie, whose expiry the library has reset. */
@@ -40,13 +56,13 @@ export const withCookieOf =
     cookie === undefined ? before : { ...before, cookie };
 
 export class StoredSessions implements Sessions {
-  readonly map: TtlMap<SessionContent>;
+  readonly map: SessionMap<SessionContent>;
   readonly #ttlMs: number;
   /** What each request last read or wrote, so that its touch needs no read. */
   readonly #seen = new WeakMap<SessionContent, Seen | undefined>();
 
   constructor(store: Store, { prefix, ttlMs, call }: SessionSettings) {
-    this.map = new TtlMap(store, prefix, call);
+    this.map = new SessionMap(store, prefix, call);
     this.#ttlMs = ttlMs;
   }
 
@@ -56,15 +72,16 @@ export class StoredSessions implements Sessions {
     return found?.value;
   }
 
-  adopt(loaded: SessionContent, session: SessionContent): void {
+  adopt<Session extends SessionContent>(loaded: SessionContent, session: Session): Session {
     this.#remember(session, this.#seen.get(loaded));
+    return session;
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
+    const ttlMs = lifetimeMs(session, this.#ttlMs, this.#seen.get(session));
     this.#seen.delete(session);
-    const ttlMs = lifetimeMs(session, this.#ttlMs);
     if (generation !== undefined)
-      await replaceSession(this.map, { id, session, ttlMs, generation });
+      await replaceSession(this.map, { id, generation, draftFor: () => ({ session, ttlMs }) });
     else this.#remember(session, await this.map.write(id, session, ttlMs));
   }
 

@@ -1,0 +1,52 @@
+/**
+ * Applies a request's changes to a session that another request has changed. That is safe only if the request
+ * read nothing that changed: the result is then the same as if it had run afterwards.
+ */
+import type { FieldUse } from './field-use.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Three versions of a session, as plain JSON. */
+export interface Versions {
+  /** What the request read, or last saved. */
+  readonly base: Fields;
+  readonly own: Fields;
+  readonly stored: Fields;
+}
+
+export interface Merged {
+  readonly session: Fields;
+  /** The fields that come from the request. */
+  readonly fields: readonly string[];
+}
+
+/** The names of the fields that differ, except `cookie`. */
+export function changedFields(before: object, after: object): string[] {
+  const [old, current] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
+  return [...new Set([...old.keys(), ...current.keys()])].filter(
+    (name) =>
+      name !== 'cookie' && JSON.stringify(old.get(name)) !== JSON.stringify(current.get(name)),
+  );
+}
+
+/**
+ * Undefined if the request read a field that has changed.
+ *
+ * @param use undefined if unknown, and then every field counts as read
+ */
+export function merge(versions: Versions, use: FieldUse | undefined): Merged | undefined {
+  const { base, own, stored } = versions;
+  const missed = changedFields(base, stored);
+  // An assignment counts even if it changed nothing here, or another login's value would stay beside ours.
+  const assigned = missed.filter((name) => use?.assigned.has(name));
+  const fields = [...new Set([...changedFields(base, own), ...assigned])];
+  const wasRead = (name: string): boolean => !use || use.hasListed || use.read.has(name);
+  if (fields.length > 0 && missed.some(wasRead)) return undefined;
+
+  const merged = new Map(Object.entries(stored));
+  for (const name of fields) {
+    if (Object.hasOwn(own, name)) merged.set(name, own[name]);
+    else merged.delete(name);
+  }
+  return { session: Object.fromEntries(merged), fields };
+}

@@ -1,0 +1,211 @@
+/** Saves of local sessions: conflicts, expiry, streamed responses and a full store. */
+import { promisify } from 'node:util';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { spaceLevels } from '../../../src/primitives/native/machine-view.ts';
+import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
+import { json } from '../../../src/store.ts';
+import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
+import { begin, type Data, type Handler, sessionSite } from '../support/session-flows.ts';
+
+const assign = (fields: Data) => (data: Data) => void Object.assign(data, fields);
+const add = (data: Data) => (data.count = Number(data.count) + 1);
+
+async function loggedIn(kind: 'exact' | 'local' = 'local') {
+  const site = await sessionSite(kind);
+  await site.send(1, assign({ user: 'ada', count: 0 }));
+  await site.pass(1_000);
+  return site;
+}
+
+/** The first instance then has a stale copy that matches the stamp. */
+async function staleAfter(handler: Handler) {
+  const site = await loggedIn();
+  site.lag(true);
+  await site.send(1, handler, { isForwarded: true });
+  return site;
+}
+
+it.each<[string, Handler, Data]>([
+  ['sets another field', assign({ role: 1 }), { user: 'bob', cart: 1, count: 0, role: 1 }],
+  ['reads an unchanged one', add, { user: 'bob', cart: 1, count: 1 }],
+  ['deletes one', (data) => delete data.count && delete data.cart, { user: 'bob' }],
+  ['assigns the old value', assign({ user: 'ada', count: 5 }), { user: 'ada', cart: 1, count: 5 }],
+])('a stale request that %s is merged', async (_, handler, merged) => {
+  const site = await staleAfter(assign({ user: 'bob', cart: 1 }));
+  expect(await site.send(0, handler)).not.toBe('failed');
+  expect(await site.data()).toEqual(merged);
+});
+
+it.each<[string, (data: Data) => unknown]>([
+  ['a changed field', (data) => data.user],
+  ['an absent field', (data) => data.cart],
+  ['a presence', (data) => 'cart' in data],
+  ['an own presence', (data) => Object.hasOwn(data, 'cart')],
+  ['the names', Object.keys],
+])('a stale request that has read %s fails', async (_, read) => {
+  const site = await staleAfter(assign({ user: 'bob', cart: 1 }));
+  expect(await site.send(0, (data) => (data.seen = [read(data)]))).toBe('failed');
+  expect(await site.data()).toEqual({ user: 'bob', cart: 1, count: 0 });
+  await expect.poll(() => site.errors).toEqual(['session-conflict']);
+});
+
+it('a merge keeps the lifetime that the earlier request chose', async () => {
+  const site = await staleAfter((_, { session }) => (session.cookie.maxAge = 900_000));
+  await site.send(0, (data, { session }) => add(data) && promisify(session.save).call(session));
+  await site.pass(500_000);
+  expect(await site.data()).toEqual({ user: 'ada', count: 1 });
+});
+
+it('an overlapping save does not excuse an earlier one that the copy lacked', async () => {
+  const site = await staleAfter(add);
+  const finish = await begin(site, 0, add);
+  await site.send(1, add);
+  expect([await finish(), await site.data()]).toEqual(['failed', { user: 'ada', count: 2 }]);
+});
+
+it.each([
+  [4, 1],
+  [6, 'failed'],
+])('by the clock, a request %i ms after a save began gets %s', async (delayMs, result) => {
+  const site = await loggedIn();
+  for (const store of [site.store, site.other])
+    override(store.core.client.backend, { hasManualClock: false });
+  site.lag(true);
+  let isAcknowledged = false;
+  const first = site.send(1, add, { isForwarded: true }).then(() => (isAcknowledged = true));
+  await expect.poll(site.data).toMatchObject({ count: 1 });
+  await site.pass(delayMs);
+  if (result === 'failed') await first;
+  expect(isAcknowledged).toBe(result === 'failed');
+  const second = (await begin(site, 0, add))();
+  await expect.poll(() => site.pass(10).then(() => Promise.race([second, 'open']))).toBe(result);
+  await first;
+});
+
+it('overlapping saves of different fields are all kept', async () => {
+  const site = await loggedIn();
+  const requests = numbers(12).map((at) => begin(site, at % 2, assign({ [at]: true })));
+  await Promise.all((await Promise.all(requests)).map((finish) => finish()));
+  expect(Object.keys((await site.data())!)).toHaveLength(14);
+});
+
+it.each<[string, Handler]>([
+  ['a stream', (data, _, response) => add(data) && response.write('x'.repeat(2 ** 21))],
+  ['early headers', (data, _, response) => add(data) && response.flushHeaders()],
+  [
+    'writeHead()',
+    (data, _, response) => response.writeHead(200) && add(data) && response.write('x'),
+  ],
+])('a change before the first byte of %s is seen by the next request', async (_, start) => {
+  const site = await loggedIn();
+  site.lag(true);
+  await site.open(1, (data, request, response) => [start(data, request, response), response][1]);
+  expect(await site.send(0, (data) => data.count)).toBe(1);
+});
+
+it('a stream fails if its new session cannot be saved', async () => {
+  const site = await sessionSite('local');
+  site.inject('write', failing('access-denied'));
+  const stream: Handler = (data, _, response) =>
+    Reflect.set(data, 'count', 1) && response.write('x') && response;
+  expect([await site.send(0, stream), site.logged().length]).toEqual(['failed', 1]);
+});
+
+it.each(['exact', 'local'] as const)('%s: expires = false lasts for ttlMs', async (kind) => {
+  const site = await loggedIn(kind);
+  await site.send(0, (_, { session }) => Reflect.set(session.cookie, 'expires', false));
+  await site.pass(500_000);
+  expect(await site.send(0, (data) => data.user)).toBe('ada');
+});
+
+const slowHandlers: Record<string, Handler> = {
+  reads: () => {},
+  changes: add,
+  'calls save()': (data, { session }) => add(data) && promisify(session.save).call(session),
+};
+for (const kind of ['exact', 'local'] as const)
+  it.each(Object.keys(slowHandlers))(
+    `${kind}: a session outlasts a request that %s`,
+    async (name) => {
+      vi.useFakeTimers({ toFake: ['Date'] });
+      onTestFinished(() => void vi.useRealTimers());
+      const site = await loggedIn(kind);
+      const finish = await begin(site, 0, slowHandlers[name]!);
+      vi.setSystemTime(Date.now() + 150_000);
+      await site.pass(150_000);
+      await finish();
+      expect(await site.data()).toEqual({ user: 'ada', count: name === 'reads' ? 0 : 1 });
+    },
+  );
+
+it('a save fails once its expired session has been deleted', async () => {
+  const site = await loggedIn();
+  const finish = await begin(site, 0, add);
+  await site.pass(500_000);
+  expect([await finish(), await site.data()]).toEqual(['failed', undefined]);
+});
+
+it('a read adds its session to a full copy, unless the session was destroyed meanwhile', async () => {
+  const t = rig();
+  const settings = { prefix: 's/', ttlMs: 900_000, call: {}, staleMs: 60_000, bytesMax: 1_000 };
+  const sessions = new LocalSessions(t.store, settings);
+  for (const at of numbers(10)) await sessions.set(`${at}`, {});
+  await t.pass(1_000);
+  const page = async (id: string) => {
+    sessions.entering = { stamp: 'same', stamper: () => 'same' };
+    return sessions.get(id);
+  };
+  for (const _ of numbers(3)) await page('0');
+  expect(t.sent('get')).toBe(1);
+  t.inject('get', async (send) => {
+    const reply = await send();
+    await t.other.delete('s/1');
+    await t.sleep(1);
+    return reply;
+  });
+  expect([await t.within(1, page('1')), await page('1')]).toEqual([{}, undefined]);
+});
+
+function setSpace(
+  { cluster: { memory } }: Pick<ReturnType<typeof rig>, 'cluster'>,
+  space: number,
+): void {
+  const apply = Object.getPrototypeOf(memory).apply.bind(memory);
+  memory.apply = (command) => apply(command.type === 'store' ? { ...command, space } : command);
+}
+
+it.each(['exact', 'local'] as const)(
+  '%s: a full store takes logouts, within a margin',
+  async (kind) => {
+    const site = await loggedIn(kind);
+    const saving =
+      (fields: Data): Handler =>
+      (data, { session }) => {
+        Object.assign(data, fields);
+        return promisify(session.save).call(session);
+      };
+    setSpace(site, spaceLevels.exhausted);
+    expect(await site.send(0, saving({ user: null }))).toBe('failed');
+    setSpace(site, spaceLevels.full);
+    for (const fields of [{ count: 1 }, { user: null, note: 'x'.repeat(2_000) }])
+      expect(await site.send(0, saving(fields))).toBe('failed');
+    await site.send(0, saving({ user: null, note: 'bye' }));
+    expect(await site.data()).toEqual({ user: null, count: 0, note: 'bye' });
+    await site.send(0, (_, { session }) => promisify(session.destroy).call(session));
+    expect(await site.data()).toBeUndefined();
+  },
+);
+
+it('a full store takes invalidations, within a margin', async () => {
+  const t = rig();
+  const [here, there] = [t.store, t.other].map((store) =>
+    store.cache('c', json(), { ttlMs: 900_000, staleMs: 60_000 }),
+  );
+  setSpace(t, spaceLevels.full);
+  for (const price of [1, 2, 3]) {
+    expect(await there!.getOrSet('tea', () => price)).toBe(price);
+    await t.within(100, here!.invalidate({ keys: ['tea'] }));
+  }
+  setSpace(t, spaceLevels.exhausted);
+  await rejects(here!.clear(), 'no-space');
+});
