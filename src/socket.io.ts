@@ -6,7 +6,7 @@ import { timerDelayMsMax } from './ports/clock.ts';
 import { checkFlag } from './store/adapters/options.ts';
 import { QuorateAdapter } from './store/adapters/socket-io/adapter.ts';
 import { type AnyEvents, Emitter, type EventMap } from './store/adapters/socket-io/emitter.ts';
-import { Router } from './store/adapters/socket-io/router.ts';
+import { type Medium, Router } from './store/adapters/socket-io/router.ts';
 import { checkNumber } from './store/check-number.ts';
 import { bytes } from './store/keys/formats.ts';
 import type { Retention } from './store/retention.ts';
@@ -131,7 +131,9 @@ function routerOf(store: Store, options: EmitterOptions, heartbeatTimeout: numbe
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
   checkFlag('durable', options.durable, store);
   const keep = { count: keptBatchesDefault, ...options.keep };
-  const messages =
-    options.durable === false ? store.channel(topic, bytes) : store.topic(topic, bytes, { keep });
-  return new Router(store.core, messages, { timeoutMs, heartbeatTimeout });
+  const medium: Medium =
+    options.durable === false
+      ? { isDurable: false, channel: store.channel(topic, bytes) }
+      : { isDurable: true, topic: store.topic(topic, bytes, { keep }) };
+  return new Router(store.core, medium, { timeoutMs, heartbeatTimeout });
 }

@@ -490,3 +490,7 @@ export class QuorateError extends Error {
     this.details = (Object.hasOwn(properties, 'details') ? properties.details : undefined) ?? {};
   }
 }
+
+/** Marks the errors of every copy of this module, such as the ES module and CommonJS builds. @internal */
+export const errorMark = Symbol.for('quorate.QuorateError');
+Object.defineProperty(QuorateError.prototype, errorMark, { value: true });

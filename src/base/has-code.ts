@@ -1,10 +1,10 @@
 /** Recognizes Quorate's errors among anything that was thrown. */
-import { type ErrorCode, QuorateError } from './errors.ts';
+import { type ErrorCode, errorMark, type QuorateError } from './errors.ts';
 
-/** A handler can throw anything, and `instanceof` itself throws for a revoked Proxy. */
+/** A handler can throw anything, and `in` itself throws for a revoked Proxy. */
 export function isQuorateError(error: unknown): error is QuorateError {
   try {
-    return error instanceof QuorateError;
+    return errorMark in Object(error);
   } catch {
     return false;
   }

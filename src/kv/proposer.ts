@@ -37,6 +37,8 @@ export const leaderRequestKinds = {
   storeWithSender: 6,
   storeAnnounced: 7,
   probe: 8,
+  /** From release 0.7. */
+  channelHandOver: 9,
 } as const;
 
 function timedOut(cause: QuorateError): QuorateError {

@@ -116,6 +116,8 @@ export class Member implements TypedGroupHost {
   readonly #groups: MemberGroups;
   readonly #events = new RaftEvents();
   readonly #membershipListeners = new Set<() => void>();
+  /** @internal What `close()` waits for while the member still runs. None may reject, or take long. */
+  readonly farewells = new Set<() => Promise<void> | undefined>();
   readonly #cleanups: (() => Promise<void>)[] = [];
   #ended: QuorateError | null | undefined;
   #settleOpened: ((error: QuorateError | null) => void) | undefined;
@@ -589,6 +591,8 @@ export class Member implements TypedGroupHost {
     // Without running jobs, shutdown starts synchronously.
     if (jobs !== undefined) await jobs;
     if (this.manager !== undefined && !keepsPlace && !this.isClosing) await this.manager.leave();
+    const farewells = [...this.farewells].flatMap((farewell) => farewell() ?? []);
+    if (farewells.length > 0) await Promise.all(farewells);
     if (this.#ended === undefined) this.#driver.dispatch({ type: 'close' });
     await this.closed;
   }

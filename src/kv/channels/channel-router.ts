@@ -1,27 +1,27 @@
 /** Runs the channel hub while this member leads, and otherwise forwards its requests. */
 import { QuorateError } from '../../base/errors.ts';
-import type { Member } from '../../member/member.ts';
+import type { Leadership } from '../../member/groups/leadership.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import type { CallOptions } from '../api.ts';
-import type { Proposer } from '../proposer.ts';
+import { HandOver, type HandOverHost } from './hand-over.ts';
 import { ChannelHub, type HubHost } from './hub.ts';
 import { encodePacket, inFlightBytesMax, statuses } from './protocol.ts';
 
-export interface ChannelRouterInit extends Omit<HubHost, 'waitMsMax'> {
-  readonly member: Member;
-  readonly proposer: Proposer;
+export interface ChannelRouterInit extends Omit<HubHost, 'waitMsMax'>, HandOverHost {
   forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array>;
 }
 
 export class ChannelRouter {
   readonly #init: ChannelRouterInit;
   readonly #hub: ChannelHub;
+  readonly #handOver: HandOver;
   #confirmedMs = Number.NEGATIVE_INFINITY;
   #forwardedBytes = 0;
 
   constructor(init: ChannelRouterInit) {
     this.#init = init;
     this.#hub = new ChannelHub({ ...init, waitMsMax: 5_000 });
+    this.#handOver = new HandOver(init, this.#hub);
   }
 
   async request(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -51,14 +51,19 @@ export class ChannelRouter {
         if (clock.monotonicMs() - askedMs < proposer.electionTimeoutMs) break;
       }
     }
+    while (this.#handOver.arrival !== undefined) await this.#handOver.arrival;
     if (!proposer.leadership.isLeader || proposer.closed)
       throw new QuorateError('no-leader', 'no leader is ready to serve channels');
     return this.#hub.handle(request, options);
   }
 
-  /** Call it when the leader changes or the service closes. */
-  reset(): void {
+  leadershipChanged(leadership: Leadership): void {
     this.#confirmedMs = Number.NEGATIVE_INFINITY;
+    this.#handOver.leadershipChanged(leadership);
+  }
+
+  close(): void {
+    this.#handOver.close();
     this.#hub.endAll();
   }
 

@@ -1,8 +1,15 @@
 /** The entries that wait for one direction of a channel session, with a gap wherever messages were dropped. */
-import { anyChannel, type Entry, entryKinds, marker, queueBytesMax, sizeOf } from './protocol.ts';
+import {
+  anyChannel,
+  type Entry,
+  entryKinds,
+  leadingGapsMax,
+  marker,
+  pageBytesMax,
+  queueBytesMax,
+  sizeOf,
+} from './protocol.ts';
 
-const pageBytesMax = 256 * 1024;
-const leadingGapsMax = 64;
 const gapsMax = 10_000;
 
 export class EntryQueue {

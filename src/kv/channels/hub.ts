@@ -1,13 +1,12 @@
 /**
  * Passes channel messages between stores, in the leader's memory. Within a session, a batch is applied
- * once and a page is sent once. Whatever cannot be accounted for ends the session, and its store then
+ * once, and a page is repeated until it is acknowledged. Whatever cannot be accounted for ends the session, and its store then
  * subscribes again and reports a gap.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { ownFields } from '../../base/prototypes.ts';
-import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { type Random, randomId } from '../../ports/random.ts';
 import { after } from '../../ports/sleep.ts';
@@ -15,16 +14,15 @@ import { toBytes } from '../../primitives/byte-string.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import type { CallOptions } from '../api.ts';
 import type { KvMachine } from '../machine.ts';
-import { EntryQueue } from './entry-queue.ts';
+import { type Caller, Session } from './hub-session.ts';
 import {
   anyChannel,
-  decodePacket,
+  decodeRequest,
   type Entry,
   encodePacket,
   entryKinds,
   inFlightBytesMax,
   marker,
-  messageBytesMax,
   type Packet,
   queueBytesMax,
   sizeOf,
@@ -37,28 +35,6 @@ export interface HubHost {
   readonly clock: Clock;
   readonly random: Random;
   readonly waitMsMax: number;
-}
-
-type Caller = CallOptions['caller'];
-
-class Session {
-  readonly id: string;
-  readonly channels = new Set<string>();
-  readonly queue = new EntryQueue();
-  caller: Caller;
-  sequence = 0;
-  /** The outcome of the last batch, for a repeated send. */
-  denied: readonly Entry[] = [];
-  pages = 0;
-  dropped = 0;
-  respond: ((response: Uint8Array) => void) | undefined;
-  /** Returns the last page's share of the bytes in flight. */
-  acknowledge: (() => void) | undefined;
-  cancelExpiry: Cancel | undefined;
-
-  constructor(id: string) {
-    this.id = id;
-  }
 }
 
 const sessionsMax = 10_000;
@@ -84,18 +60,15 @@ export class ChannelHub {
 
   async handle(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { caller, signal } = ownFields(options);
-    const { machine, clock, waitMsMax } = this.#host;
+    const { machine, waitMsMax } = this.#host;
     machine.rules.checkUser(caller);
-    const packet = decodePacket(request);
+    const packet = decodeRequest(request);
     const session = packet.session === '' ? this.#open(caller) : this.#sessions.get(packet.session);
-    if (session === undefined || session.caller?.user !== caller?.user) return unknownSession();
+    if (session === undefined || session.user !== caller?.user) return unknownSession();
     session.caller = caller;
     const isPoll = packet.type === messageKinds.channelPoll;
     const waitMs = Math.min(packet.waitMs, waitMsMax);
-    if (isPoll || session.respond === undefined) {
-      session.cancelExpiry?.();
-      session.cancelExpiry = after(clock, waitMs + idleMsMax, () => this.#end(session));
-    }
+    if (isPoll || session.respond === undefined) this.#expireLater(session, waitMs);
     const response = isPoll
       ? this.#poll(session, packet.count, waitMs, signal)
       : this.#send(session, packet);
@@ -107,55 +80,83 @@ export class ChannelHub {
     for (const session of this.#sessions.values()) this.#end(session);
   }
 
+  get isEmpty(): boolean {
+    return this.#sessions.size === 0;
+  }
+
+  /** Gives up all sessions, for the next leader. Their stores poll again, and so find it. */
+  release(): Session[] {
+    const sessions = [...this.#sessions.values()];
+    for (const session of sessions) this.#remove(session, encodePacket({}));
+    return sessions;
+  }
+
+  /** Continues the previous leader's sessions. */
+  adopt(sessions: Iterable<Session>): void {
+    for (const session of sessions) {
+      this.#sessions.set(session.id, session);
+      this.#heldBytes += session.bytes;
+      for (const channel of session.channels) this.#subscribe(session, channel);
+      this.#expireLater(session, 0);
+    }
+  }
+
+  #expireLater(session: Session, waitMs: number): void {
+    session.cancelExpiry?.();
+    session.cancelExpiry = after(this.#host.clock, waitMs + idleMsMax, () => this.#end(session));
+  }
+
   #open(caller: Caller): Session {
     if (this.#sessions.size >= sessionsMax)
       throw new QuorateError('too-many-requests', `${sessionsMax} stores already use channels`);
-    const session = new Session(randomId(this.#host.random));
-    session.caller = caller;
+    const session = new Session(randomId(this.#host.random), caller?.user);
     this.#sessions.set(session.id, session);
     return session;
   }
 
   #end(session: Session): void {
+    this.#remove(session, unknownSession());
+  }
+
+  /** @param response for its waiting poll */
+  #remove(session: Session, response: Uint8Array): void {
     if (!this.#sessions.delete(session.id)) return;
-    for (const channel of session.channels) this.#unsubscribe(session, channel);
-    this.#heldBytes -= session.queue.bytes;
+    for (const channel of session.channels) this.#stopSending(session, channel);
+    this.#heldBytes -= session.bytes;
     session.cancelExpiry?.();
     session.acknowledge?.();
-    session.respond?.(unknownSession());
+    session.respond?.(response);
   }
 
   #send(session: Session, { count, entries }: Packet): Uint8Array {
-    if (
-      entries.some(
-        ({ kind, body }) => kind > entryKinds.unsubscribe || body.length > messageBytesMax,
-      )
-    )
-      throw new QuorateError('malformed-message', 'a channel entry is unknown or too large');
     if (count > session.sequence) {
-      const denied = entries.flatMap((entry, at) =>
-        this.#apply(session, entry) ? [] : [marker(entryKinds.denied, entry.channel, at)],
-      );
+      // Each of these visits every channel, and the last one covers the others.
+      const lastGap = entries.findLast(({ channel }) => channel === anyChannel);
+      session.denied = entries.flatMap((entry, at) => {
+        const isCovered = entry.channel === anyChannel && entry !== lastGap;
+        return isCovered || this.#apply(session, entry) ? [] : [at];
+      });
       session.sequence = count;
-      session.denied = denied;
       // Subscriptions cannot be dropped like messages.
-      if (session.channels.size > 2 * subscriptionsMax || session.queue.bytes > 4 * queueBytesMax)
+      if (session.channels.size > subscriptionsMax || session.queue.bytes > 4 * queueBytesMax)
         this.#end(session);
     }
-    return encodePacket({ session: session.id, entries: session.denied });
+    const denied = session.denied.map((at) =>
+      marker(entryKinds.denied, entries[at]?.channel ?? '', at),
+    );
+    return encodePacket({ session: session.id, entries: denied });
   }
 
   /** @returns false if the caller lacks access */
   #apply(from: Session, entry: Entry): boolean {
     const { kind, channel } = entry;
-    if (kind === entryKinds.unsubscribe) this.#unsubscribe(from, channel);
-    else if (kind === entryKinds.subscribe) {
+    if (kind === entryKinds.unsubscribe) {
+      from.channels.delete(channel);
+      this.#stopSending(from, channel);
+    } else if (kind === entryKinds.subscribe) {
       if (!this.#may(from, 'read', channel)) return false;
       from.channels.add(channel);
-      this.#subscribers.set(
-        channel,
-        (this.#subscribers.get(channel) ?? new Set<Session>()).add(from),
-      );
+      this.#subscribe(from, channel);
       this.#enqueue(from, entry);
     } else {
       const isAny = kind === entryKinds.gap && channel === anyChannel;
@@ -169,8 +170,12 @@ export class ChannelHub {
     return true;
   }
 
-  #unsubscribe(session: Session, channel: string): void {
-    session.channels.delete(channel);
+  #subscribe(session: Session, channel: string): void {
+    const sessions = this.#subscribers.get(channel) ?? new Set<Session>();
+    this.#subscribers.set(channel, sessions.add(session));
+  }
+
+  #stopSending(session: Session, channel: string): void {
     const sessions = this.#subscribers.get(channel);
     if (sessions?.delete(session) && sessions.size === 0) this.#subscribers.delete(channel);
   }
@@ -191,6 +196,8 @@ export class ChannelHub {
   }
 
   #poll(session: Session, received: number, waitMs: number, signal: CallOptions['signal']) {
+    const { lastPage } = session;
+    if (lastPage !== undefined && received === session.pages - 1) return encodePacket(lastPage);
     if (received !== session.pages) {
       this.#end(session);
       return unknownSession();
@@ -198,6 +205,8 @@ export class ChannelHub {
     const endWait = (): void => session.respond?.(encodePacket({}));
     endWait();
     session.acknowledge?.();
+    this.#heldBytes -= session.lastPageBytes;
+    session.lastPage = undefined;
     if (signal?.aborted) return encodePacket({});
     return new Promise<Uint8Array>((resolve) => {
       const cancel = after(this.#host.clock, waitMs, endWait);
@@ -216,10 +225,11 @@ export class ChannelHub {
   #serve(): void {
     for (const session of this.#due) {
       if (this.#inFlightBytes >= inFlightBytesMax) return;
-      const before = session.queue.bytes;
+      const before = session.bytes;
       const entries = session.queue.take();
-      const bytes = before - session.queue.bytes;
-      this.#heldBytes -= bytes;
+      session.lastPage = { count: session.dropped, entries };
+      this.#heldBytes += session.bytes - before;
+      const bytes = session.lastPageBytes;
       if (!this.#mayStillRead(session, entries)) {
         this.#end(session);
         continue;
@@ -235,7 +245,7 @@ export class ChannelHub {
         this.#inFlightBytes -= bytes;
       };
       session.pages++;
-      session.respond!(encodePacket({ count: session.dropped, entries }));
+      session.respond!(encodePacket(session.lastPage));
       session.dropped = 0;
     }
   }

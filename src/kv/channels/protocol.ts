@@ -3,6 +3,7 @@
  * with at most one `channelSend` and one `channelPoll` in flight, and each direction is a stream of entries.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { ownFields } from '../../base/prototypes.ts';
 
 export const entryKinds = {
@@ -44,9 +45,17 @@ export const queueBytesMax = 16 * 2 ** 20;
 /** The cap in each direction of a link between members, so that Raft never queues behind more. */
 export const inFlightBytesMax = 2 * 2 ** 20;
 export const subscriptionsMax = 100_000;
+/** A packet has gaps, and then either one entry or up to this size. */
+export const pageBytesMax = 256 * 1024;
+export const leadingGapsMax = 64;
 /** As the channel of a gap: there were too many to name. */
 export const anyChannel = '';
 
+const entryBytes = 256;
+const nameBytesMax = 1_024;
+const entriesMax = leadingGapsMax + pageBytesMax / entryBytes;
+/** A name can take three times its size, once it is escaped. */
+const requestBytesMax = messageBytesMax + (leadingGapsMax + 2) * (3 * nameBytesMax + entryBytes);
 const noBody = new Uint8Array();
 
 export const marker = (kind: number, channel: string, id = 0): Entry => ({
@@ -57,7 +66,8 @@ export const marker = (kind: number, channel: string, id = 0): Entry => ({
 });
 
 /** Includes the entry's own objects, so that a cap also bounds empty messages. */
-export const sizeOf = ({ channel, body }: Entry): number => 256 + channel.length + body.length;
+export const sizeOf = ({ channel, body }: Entry): number =>
+  entryBytes + channel.length + body.length;
 
 export function encodePacket(packet: Partial<Packet>): Uint8Array {
   const {
@@ -78,22 +88,49 @@ export function encodePacket(packet: Partial<Packet>): Uint8Array {
   return writer.finish();
 }
 
-/** @throws QuorateError `malformed-message` */
+/** @throws QuorateError `malformed-message`, `request-too-large` */
 export function decodePacket(bytes: Uint8Array): Packet {
   const reader = new ByteReader(bytes);
-  const packet = {
+  const header = {
     type: reader.byte(),
     session: reader.text(),
     count: reader.number(),
     waitMs: reader.number(),
-    entries: reader.list(4, () => ({
-      kind: reader.byte(),
-      channel: reader.text(),
-      id: reader.number(),
-      // A queued view would retain the whole packet.
-      body: new Uint8Array(reader.bytes()),
-    })),
   };
+  const length = reader.count(4);
+  checkSize('entries in a channel request', length, entriesMax);
+  const entries = Array.from({ length }, () => ({
+    kind: reader.byte(),
+    channel: reader.text(),
+    id: reader.number(),
+    // A queued view would retain the whole packet.
+    body: new Uint8Array(reader.bytes()),
+  }));
   reader.end();
+  return { ...header, entries };
+}
+
+/**
+ * Decodes what a client has sent, and rejects as a whole what a store would not send.
+ *
+ * @throws QuorateError `request-too-large`, `malformed-message`
+ */
+export function decodeRequest(bytes: Uint8Array): Packet {
+  checkSize('bytes in a channel request', bytes.length, requestBytesMax);
+  const packet = decodePacket(bytes);
+  for (const { kind, channel, body } of packet.entries) {
+    checkSize('bytes in a channel message', body.length, messageBytesMax);
+    const name = channel.includes('%') ? channel.replace(/%[0-9A-F]{2}/g, '%') : channel;
+    checkSize("bytes in a channel's name", name.length, nameBytesMax);
+    const isNamed = channel === anyChannel ? kind === entryKinds.gap : !channel.includes('/');
+    const hasStrayBody = kind !== entryKinds.message && body.length > 0;
+    if (kind > entryKinds.unsubscribe || !isNamed || hasStrayBody)
+      throw new QuorateError('malformed-message', `a channel entry of kind ${kind} is invalid`);
+  }
   return packet;
+}
+
+function checkSize(what: string, size: number, max: number): void {
+  if (size > max)
+    throw new QuorateError('request-too-large', `${size} ${what} exceed the limit of ${max}`);
 }

@@ -98,12 +98,12 @@ export class StoreRouter {
       this.#downtime.answer(payload.subarray(1)),
     );
     member.addCleanup(() => this.#downtime.close());
-    this.#stopListening = proposer.group.onLeadership(() => {
+    this.#stopListening = proposer.group.onLeadership((leadership) => {
       const changed = this.#leaderChanged;
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
       this.#service.leadershipChanged();
-      this.#channels.reset();
+      this.#channels.leadershipChanged(leadership);
       this.#downtime.leaderChanged();
     });
   }
@@ -125,7 +125,7 @@ export class StoreRouter {
   close(): void {
     this.#stopListening();
     this.#service.close();
-    this.#channels.reset();
+    this.#channels.close();
     void this.#downtime.close();
   }
 

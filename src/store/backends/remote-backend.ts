@@ -15,7 +15,7 @@ import {
   type ClusterStatus,
   operatorRequestKinds,
 } from '../../member/cluster/operator-calls.ts';
-import { messageKinds } from '../../primitives/native/protocol.ts';
+import { isForChannels, messageKinds } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { etcdCalls } from '../etcd/etcd-calls.ts';
 import { hasCode } from '../runtime/failures.ts';
@@ -81,10 +81,9 @@ export class RemoteBackend extends Backend {
     try {
       return await this.#send('native', request, limits);
     } catch (error) {
-      // Members of release 0.2 do not know this request.
-      throw hasCode(error, 'malformed-message') && !error.maybeApplied
-        ? nativeRequired('native commands')
-        : error;
+      // Members of release 0.2 do not know this request. Channels explain their own, later minimum.
+      const isUnknown = hasCode(error, 'malformed-message') && !error.maybeApplied;
+      throw isUnknown && !isForChannels(request) ? nativeRequired('native commands') : error;
     }
   }
 

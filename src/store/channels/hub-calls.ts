@@ -31,6 +31,7 @@ export async function callHub(
 }
 
 function olderMembers(cause?: unknown): QuorateError {
-  const text = 'channels need release 0.6 on every member: upgrade the older ones, or use a topic';
+  const text =
+    'a member runs 0.5 or older, but channels need release 0.6 on every member: upgrade it, or use a topic';
   return new QuorateError('version-mismatch', text, { cause });
 }

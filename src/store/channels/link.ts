@@ -1,7 +1,7 @@
 /**
  * A store's session with the channel hub, for all its channels. Subscriptions and messages leave in one
- * order. A batch is repeated only within its session, where the hub deduplicates it: if that has ended,
- * messages that may have arrived become gaps.
+ * order. Requests are repeated only within their session, which outlasts a planned change of leader. If it
+ * has ended, messages that may have arrived become gaps.
  */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { ChurnMap } from '../../base/churn-map.ts';
@@ -42,6 +42,8 @@ interface Session {
 const lingerMs = 8;
 /** A packet with fewer entries shows no load, and one with more bytes or entries gains nothing from waiting. */
 const lingering = { entriesMin: 2, entriesMax: 200, bytesMax: 64 * 1024 };
+/** After polls have failed for this long, a gap is more useful than the messages that wait. */
+const repollMsMax = 5_000;
 const links = new WeakMap<Core, Link>();
 
 export function linkOf(core: Core): Link {
@@ -242,11 +244,12 @@ export class Link {
 
   #accepted(session: Session, entries: readonly Entry[], denied: readonly Entry[]): void {
     this.#lastFailure = undefined;
-    for (const { id: at, channel } of denied) {
+    for (const { id: at } of denied) {
+      const { id, channel } = entries[at]!;
       const text = `permission denied for the channel ${JSON.stringify(nameOfWire(channel))}: grant this user its prefix under quorate/channel/`;
       const error = new QuorateError('access-denied', text);
-      this.#pending.get(entries[at]!.id)?.(error);
-      this.#subscribers.get(entries[at]!.id)?.subscriber.end(error);
+      this.#pending.get(id)?.(error);
+      this.#subscribers.get(id)?.subscriber.end(error);
     }
     for (const { kind, id } of entries) {
       if (kind === entryKinds.message) this.#pending.get(id)?.();
@@ -271,6 +274,7 @@ export class Link {
     const client = this.#client;
     const { id, ended } = session;
     session.isPolling = true;
+    let outage: { readonly sinceMs: number; failures: number } | undefined;
     while (session.subscribers.size > 0 && !ended.aborted) {
       const startMs = client.clock.monotonicMs();
       const waitMs = client.backend.pollMs;
@@ -283,14 +287,18 @@ export class Link {
         };
         const page = await callHub(client, packet, ended);
         if (page === undefined || ended.aborted) return this.#end(session);
+        outage = undefined;
         if (page.entries.length > 0) session.pages++;
         this.dropped.leader += page.count;
         for (const entry of page.entries) this.#receive(entry);
         await this.#linger(page.entries, startMs);
       } catch (error) {
-        // The response may have held messages.
-        if (!ended.aborted) await this.#backOff(error, 1);
-        this.#end(session);
+        outage ??= { sinceMs: client.clock.monotonicMs(), failures: 0 };
+        if (!ended.aborted) await this.#backOff(error, ++outage.failures);
+        // The hub repeats a page whose response was lost.
+        const mayRepeat =
+          isTransient(error) && client.clock.monotonicMs() - outage.sinceMs < repollMsMax;
+        if (!mayRepeat || ended.aborted) this.#end(session);
       }
     }
     session.isPolling = false;

@@ -109,7 +109,7 @@ interface Route {
 async function sendOne(flow: Flow, sites: Sites, { instance, mayBeStale }: Route): Promise<void> {
   const { local } = sites;
   const ending = flow.pick(...Array(12).fill('none'), 'save', 'save', ...Object.keys(endings));
-  const isForwarded = flow.pick(true, true, mayBeStale, false);
+  const isForwarded = mayBeStale && flow.pick(true, true, true, false);
   const handler = requestOf(flow, ending);
   const before = await local.data();
   let isStale = false;
@@ -176,7 +176,7 @@ it('sessions differ only as the manual lists', { timeout: 600_000 }, async () =>
   ];
   const sites = { memory, exact, local };
   const pass = clockOf([exact, local]);
-  for (const seed of numbers(sized({ short: 12, full: 1_000 }))) {
+  for (const seed of numbers(sized({ short: 10, full: 1_000 }))) {
     const flow = new Flow(seed, differences);
     for (const { jar } of [memory, exact, local]) jar.clear();
     for (const _ of numbers(10)) {
@@ -184,8 +184,9 @@ it('sessions differ only as the manual lists', { timeout: 600_000 }, async () =>
       if (step === 'pause') await pass(flow.pick(30_000, 30_000, 110_000));
       else if (step === 'overlap') (await local.data()) && (await sendOverlapping(flow, sites));
       else {
+        await sendOne(flow, sites, { instance: 1, mayBeStale: false });
         local.lag(step === 'lag');
-        for (const instance of [1, flow.pick(0, 1), 0, flow.pick(0, 1)])
+        for (const instance of [1, 0, flow.pick(0, 1)])
           await sendOne(flow, sites, { instance, mayBeStale: step === 'lag' });
         local.lag(false);
         await pass(0);

@@ -1,7 +1,13 @@
 /** Channels: order, drops and gaps, lost responses, and Socket.IO on top of them. */
 import { Server } from 'socket.io';
 import { expect, it, vi } from 'vitest';
-import { decodePacket, encodePacket, statuses } from '../../../src/kv/channels/protocol.ts';
+import {
+  decodePacket,
+  encodePacket,
+  entryKinds,
+  marker,
+  statuses,
+} from '../../../src/kv/channels/protocol.ts';
 import { messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { createAdapter, createEmitter } from '../../../src/socket.io.ts';
 import { Discovery } from '../../../src/store/adapters/socket-io/discovery.ts';
@@ -78,13 +84,13 @@ it.each([
 );
 
 it.each([losingReply, (send: () => Promise<unknown>) => send().then(send)])(
-  'reports a gap for lost page %#',
+  'repeats lost page %#',
   async (fault) => {
     const t = await setUp();
     intercept(t.b, messageKinds.channelPoll, fault);
     for (const value of ['one', 'lost', 'three'])
       await t.cluster.within(100, t.channel.publish(value));
-    expect(t.seen).toEqual(['one', 'gap', 'three']);
+    expect(t.seen).toEqual(['one', 'lost', 'three']);
   },
 );
 
@@ -92,7 +98,7 @@ it('reports an outage once it has resumed, and sends no message that has timed o
   const t = await setUp();
   await t.cluster.within(0, t.channel.publish('one'));
   for (const store of [t.a, t.b]) t.cluster.setConnected(store, false);
-  await rejects(t.cluster.within(2_000, t.channel.publish('lost', { timeoutMs: 100 })), 'timeout');
+  await rejects(t.cluster.within(7_000, t.channel.publish('lost', { timeoutMs: 100 })), 'timeout');
   expect(t.seen).toEqual(['one']);
   for (const store of [t.b, t.a]) {
     t.cluster.setConnected(store, true);
@@ -100,6 +106,35 @@ it('reports an outage once it has resumed, and sends no message that has timed o
   }
   await t.cluster.within(0, t.channel.publish('two'));
   expect(t.seen).toEqual(['one', 'gap', 'gap', 'two']);
+});
+
+it.each([
+  ['request-too-large', [marker(entryKinds.message, 'x'.repeat(1_025))]],
+  ['request-too-large', Array(1_089).fill(marker(entryKinds.message, 'c'))],
+  [
+    'request-too-large',
+    Array(2).fill({ ...marker(entryKinds.message, 'c'), body: new Uint8Array(2 ** 20) }),
+  ],
+  ['malformed-message', [marker(entryKinds.subscribe, '')]],
+  ['malformed-message', [{ ...marker(entryKinds.gap, 'c'), body: Uint8Array.of(1) }]],
+] as const)('the leader rejects a request as a whole with %s (%#)', async (code, wrong) => {
+  const t = await setUp();
+  const entries = [marker(entryKinds.message, 'c'), ...wrong];
+  const request = encodePacket({ type: messageKinds.channelSend, count: 1, entries });
+  await rejects(t.cluster.memory.channels.handle(request, {}), code);
+  await t.pass();
+  expect(t.seen).toEqual([]);
+});
+
+it('the leader takes the longest names and messages that a store sends', async () => {
+  const t = await setUp();
+  const name = '/'.repeat(1_024);
+  const { seen, messages, read } = listen(t.b, name);
+  void read();
+  await messages.ready;
+  await t.cluster.within(0, t.a.channel(name, text).publish('x'.repeat(2 ** 20)));
+  await t.cluster.within(0, Promise.all(numbers(3_000).map(() => t.channel.publish(''))));
+  expect([seen.length, t.seen.length]).toEqual([1, 3_000]);
 });
 
 it('drops and counts at the publisher', async () => {

@@ -1,7 +1,7 @@
 /** Routes the bus's messages and failures to the adapters of this instance's namespaces. */
 import { MessageType } from 'socket.io-adapter';
-import { QuorateError } from '../../../base/errors.ts';
-import { Channel } from '../../channels/channel.ts';
+import { isQuorateError } from '../../../base/has-code.ts';
+import type { Channel } from '../../channels/channel.ts';
 import type { Core } from '../../runtime/core.ts';
 import type { Topic } from '../../topics/topic.ts';
 import { Bus, type BusListener, type BusMessage, type MessageBus, type PastBatch } from './bus.ts';
@@ -16,6 +16,11 @@ export interface RoutedAdapter extends BusListener {
   /** Sends a heartbeat now. */
   greet(): void;
 }
+
+/** The store may come from another copy of this package, so `instanceof` cannot tell these apart. */
+export type Medium =
+  | { readonly isDurable: true; readonly topic: Topic<Uint8Array> }
+  | { readonly isDurable: false; readonly channel: Channel<Uint8Array> };
 
 interface Peer {
   readonly nsp: string;
@@ -39,20 +44,19 @@ export class Router implements BusListener {
 
   constructor(
     core: Core,
-    topic: Topic<Uint8Array> | Channel<Uint8Array>,
+    medium: Medium,
     options: { readonly timeoutMs: number; readonly heartbeatTimeout: number },
   ) {
     this.#core = core;
     this.#heartbeatTimeoutMs = options.heartbeatTimeout;
     // Servers on a channel cannot answer those on the topic of the same name.
-    this.#topic = topic instanceof Channel ? `${topic.name}/channel` : topic.name;
+    this.#topic = medium.isDurable ? medium.topic.name : `${medium.channel.name}/channel`;
     this.discovery = new Discovery(core.clock, options.heartbeatTimeout, () =>
       this.#awaitsServer(),
     );
-    this.bus =
-      topic instanceof Channel
-        ? new ChannelBus(core, topic, options.timeoutMs, this)
-        : new Bus(core, topic, options.timeoutMs, this);
+    this.bus = medium.isDurable
+      ? new Bus(core, medium.topic, options.timeoutMs, this)
+      : new ChannelBus(core, medium.channel, options.timeoutMs, this);
   }
 
   add(nsp: string, adapter: RoutedAdapter): void {
@@ -118,7 +122,7 @@ export class Router implements BusListener {
   }
 
   failed(err: unknown): void {
-    const code = err instanceof QuorateError ? err.code : '';
+    const code = isQuorateError(err) ? err.code : '';
     const text = 'the Socket.IO adapter could not exchange a message with the other instances';
     if (code === 'closing') this.#core.logger.debug({ err }, text);
     else this.#warn(code, err, text);
