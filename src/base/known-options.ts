@@ -9,6 +9,7 @@ import type { CancelSignal } from './cancel-signal.ts';
 import { QuorateError } from './errors.ts';
 import { nearest } from './nearest.ts';
 import { has } from './prototypes.ts';
+import { quotable } from './quoting.ts';
 import { releasedNames } from './released-options.ts';
 import { type WarningLogger, warningsMax, warnOnce } from './warnings.ts';
 
@@ -55,6 +56,9 @@ const kinds: Readonly<Record<string, Kind>> = {
   object: { wanted: 'an object', is: isObject },
   text: { wanted: 'text', is: (value) => typeof value === 'string' },
 };
+
+/** The options that hold credentials, or take them as text in other libraries. */
+const secretSetting = /(^|\.)(secret|user|password|token|tls|credentials|encryptionKey|client)$/;
 
 /** How many option names to list in the error for an argument that is not an options object. */
 const shownMax = 4;
@@ -136,15 +140,20 @@ export function checkListener(value: unknown): void {
 
 /** Creates the error for an option, with its actual and expected value. */
 export function wrongValue(name: string, value: unknown, wanted: string): QuorateError {
-  const text = `${name} is ${shown(value)}: it must be ${wanted}`;
+  const isHidden = secretSetting.test(name) && isShownInFull(value);
+  const text = `${name} is ${isHidden ? `a ${typeof value}` : shown(value)}: it must be ${wanted}`;
   return new QuorateError('invalid-config', text, { details: { setting: name } });
 }
 
+function isShownInFull(value: unknown): boolean {
+  return ['string', 'number', 'bigint'].includes(typeof value);
+}
+
 function shown(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value);
+  if (typeof value === 'string') return JSON.stringify(quotable(value));
   if (Array.isArray(value)) return 'a list';
   if (isObject(value)) return 'an object';
-  return isFunction(value) ? 'a function' : String(value);
+  return isFunction(value) ? 'a function' : quotable(String(value));
 }
 
 interface UnknownName {

@@ -4,6 +4,7 @@ import { isError } from '../base/type-checks.ts';
 import type { Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
+import { loggable } from '../ports/log-fields.ts';
 import type { LogFacts, Logger } from '../ports/logger.ts';
 import type { TimelineEvent } from './protocol.ts';
 
@@ -58,7 +59,7 @@ export class Timeline {
     // `zap-logger.ts` skips stack frames with this function name when it looks for the caller.
     const recorded = (level: 'warn' | 'error', kind: 'warning' | 'error') =>
       function recordedLine(fields: LogFacts, message: string): void {
-        if (message !== slowRequestMessage) add(kind, message, toPrimitives(fields));
+        if (message !== slowRequestMessage) add(kind, message, toPrimitives(loggable(fields)));
         logger[level](fields, message);
       };
     const add = this.#add.bind(this);

@@ -3,6 +3,7 @@
  */
 
 import { invalid } from '../base/invalid.ts';
+import { quotable } from '../base/quoting.ts';
 import type { Address } from '../ports/streams.ts';
 
 export { addressText, isLoopback } from '../engine/peers/address.ts';
@@ -33,9 +34,10 @@ function parseSocketUrl(text: string, what: string): Endpoint | undefined {
   try {
     path = decodeURIComponent(encoded);
   } catch {
-    throw invalid(`${what}: "${text}" is not a valid URL`);
+    throw invalid(`${what}: "${quotable(text)}" is not a valid URL`);
   }
-  if (/^$|\/$|[?#\0]/.test(path)) throw invalid(`${what}: URL must contain a socket path: ${text}`);
+  if (/^$|\/$|[?#\0]/.test(path))
+    throw invalid(`${what}: URL must contain a socket path: ${quotable(text)}`);
   const bytes = new TextEncoder().encode(path).length;
   if (bytes > socketPathBytesMax) {
     const limit = `a socket path must be at most ${socketPathBytesMax} bytes, but this one has ${bytes}`;
@@ -53,17 +55,17 @@ export function parseUrls(texts: readonly string[], what: string): Endpoint[] {
     } catch {
       const isQuoted = /^["'\u2018-\u201f]/.test(text);
       const why = isQuoted ? ': remove the quotation marks from the value' : '';
-      throw invalid(`${what}: "${text}" is not a valid URL${why}`);
+      throw invalid(`${what}: "${quotable(text)}" is not a valid URL${why}`);
     }
     if (url.protocol !== 'http:' && url.protocol !== 'https:') {
-      throw invalid(`${what}: URL scheme must be http or https: ${text}`);
+      throw invalid(`${what}: URL scheme must be http or https: ${quotable(text)}`);
     }
     if (url.pathname !== '/' || url.search !== '' || url.hash !== '' || url.username !== '') {
-      throw invalid(`${what}: URL must not contain a path: ${text}`);
+      throw invalid(`${what}: URL must not contain a path: ${quotable(text)}`);
     }
     const port = /:(\d+)\/?$/.exec(text)?.[1];
     if (port === undefined)
-      throw invalid(`${what}: URL address does not have the form "host:port": ${text}`);
+      throw invalid(`${what}: URL address does not have the form "host:port": ${quotable(text)}`);
     const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
     return { url: text, address: { host, port: Number(port) }, secure: url.protocol === 'https:' };
   });

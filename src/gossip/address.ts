@@ -1,5 +1,7 @@
 /** Parses addresses: `host`, `host:port`, `:port`, `[v6]`, `[v6]:port`, or a bare IPv6 address. */
+
 import { QuorateError } from '../base/errors.ts';
+import { quotable } from '../base/quoting.ts';
 import type { Address } from '../ports/streams.ts';
 import { parseIp } from '../swim/wire/ip.ts';
 
@@ -31,9 +33,13 @@ export function parseAddress(text: string, defaults: AddressDefaults, what: stri
     (port === undefined || Number(port) <= 65_535) &&
     ((!bare && match?.groups?.six === undefined) || parseIp(host) !== undefined);
   if (!fine) {
-    throw new QuorateError('invalid-config', `${what}: "${text}" is not a valid address`, {
-      details: { what, text },
-    });
+    throw new QuorateError(
+      'invalid-config',
+      `${what}: "${quotable(String(text))}" is not a valid address`,
+      {
+        details: { what, text },
+      },
+    );
   }
   return {
     host: host === '' ? defaults.host : host,

@@ -5,6 +5,7 @@
 
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
+import { parseQuietly } from '../base/quoting.ts';
 import type { Disk } from '../ports/disk.ts';
 import { unlessMissing } from '../ports/settled.ts';
 import { decodeBase64 } from './rpc/operation.ts';
@@ -71,7 +72,7 @@ export function encodeKeyring(keys: readonly Uint8Array[]): Uint8Array {
 function decodeKeyring(content: Uint8Array): Uint8Array[] {
   let parsed: unknown;
   try {
-    parsed = JSON.parse(new TextDecoder().decode(content));
+    parsed = parseQuietly(new TextDecoder().decode(content));
   } catch (cause) {
     throw new QuorateError('invalid-config', 'the keyring file is not valid JSON', { cause });
   }

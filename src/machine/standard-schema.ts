@@ -3,6 +3,7 @@
  * input needs, as a structural type: schemas of valibot, zod, arktype and others fit it.
  */
 import { QuorateError } from '../base/errors.ts';
+import { shortened } from '../base/quoting.ts';
 
 /** A schema that validates an `Input` and returns an `Output` or a list of issues. */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -45,5 +46,7 @@ function accepted<Output>(result: SchemaResult<Output>): Output {
     path: path.map((step) => String(typeof step === 'object' ? step.key : step)),
   }));
   const text = issues.map(({ message, path }) => `${path.join('.') || 'input'}: ${message}`);
-  throw new QuorateError('invalid-input', text.join('; '), { details: { issues } });
+  throw new QuorateError('invalid-input', shortened(text.join('; '), 1_024), {
+    details: { issues },
+  });
 }

@@ -11,6 +11,7 @@ import {
   wrongValue,
 } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
+import { shortened, withoutCredentials } from '../base/quoting.ts';
 import { warnOnce } from '../base/warnings.ts';
 import { logSettings } from '../engine/log/settings.ts';
 import { isWildcard, parseAddress } from '../engine/peers/address.ts';
@@ -172,7 +173,10 @@ function isText(value: unknown): value is string {
 
 function noPeer(given: unknown): QuorateError {
   const right = "expected an array of members such as { name: 'a', address: '10.0.0.1:7000' }";
-  return invalid('peers', `${right}, got ${JSON.stringify(given)}`);
+  return invalid(
+    'peers',
+    `${right}, got ${withoutCredentials(shortened(String(JSON.stringify(given)), 200))}`,
+  );
 }
 
 function invalid(setting: string, problem: string): QuorateError {

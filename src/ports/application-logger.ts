@@ -1,7 +1,8 @@
 /** Adapts the loggers that applications have to the pino-style port. */
 import { stringifyJson } from '../base/json.ts';
 import { warnOnce } from '../base/warnings.ts';
-import { type LineLevel, levelledLogger } from './levelled-logger.ts';
+import { cleaningLoggers, type LineLevel, levelledLogger } from './levelled-logger.ts';
+import { loggable } from './log-fields.ts';
 import type { LogFacts, Logger } from './logger.ts';
 
 /** A logger that takes the message first: Nest's, winston or `console`. It also needs `warn`. */
@@ -36,7 +37,7 @@ export function withAdaptedLogger<Options>(
   return Object.setPrototypeOf({ ...options, logger }, Object.getPrototypeOf(options));
 }
 
-function adapted(given: Methods): Logger | Methods {
+function adapted(given: Methods): Logger {
   const has = (...names: string[]) => names.every((name) => typeof given[name] === 'function');
   const isWinston = has('log', 'add', 'child');
   if (isWinston) {
@@ -46,7 +47,7 @@ function adapted(given: Methods): Logger | Methods {
       given.log!({ ...withPlainError(fields), level, message });
     });
   }
-  if (has('debug', 'info', 'warn', 'error', 'child')) return given;
+  if (has('debug', 'info', 'warn', 'error', 'child')) return cleaning(given as unknown as Logger);
   const methodOf = (level: LineLevel) =>
     [level, { debug: 'debug', info: 'log', warn: 'warn', error: 'warn' }[level]].find((name) =>
       has(name),
@@ -60,11 +61,29 @@ function adapted(given: Methods): Logger | Methods {
   return levelledLogger('info', (level, fields, message) => write(level, lineOf(fields, message)));
 }
 
+/** Unlike `levelledLogger`, it leaves levels and children to the application's logger. */
+function cleaning(given: Logger): Logger {
+  if (cleaningLoggers.has(given)) return given;
+  const writer = (level: LineLevel) => (fields: LogFacts, message: string) => {
+    // pino has this method, and `debug` has many lines per second.
+    if (Object(given).isLevelEnabled?.(level) !== false) given[level](loggable(fields), message);
+  };
+  const logger: Logger = {
+    debug: writer('debug'),
+    info: writer('info'),
+    warn: writer('warn'),
+    error: writer('error'),
+    child: (fields) => cleaning(given.child(loggable(fields))),
+  };
+  cleaningLoggers.add(logger);
+  return logger;
+}
+
 /** JSON leaves out an error's message, stack and cause. */
 function withPlainError(fields: LogFacts): LogFacts {
-  const { message, code, stack, cause } = Object(fields.err);
+  const { name, message, code, stack, cause } = Object(fields.err);
   if (typeof message !== 'string') return fields;
-  return { ...fields, err: { message, code, stack, cause: cause?.message || cause?.code } };
+  return { ...fields, err: { name, message, code, stack, cause: cause?.message || cause?.code } };
 }
 
 function lineOf(fields: LogFacts, message: string): string {

@@ -2,7 +2,9 @@
  * Parses `host:port` and `[IPv6]:port`, and matches hosts against certificates. The dialer resolves
  * names on every attempt.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { quotable } from '../../base/quoting.ts';
 
 export interface HostPort {
   /** A name or an IP address, without brackets. */
@@ -16,7 +18,7 @@ export function parseAddress(address: string): HostPort {
   const host = found?.[1] ?? found?.[2];
   const port = Number(found?.[3]);
   if (host === undefined || port > 65_535) {
-    const message = `invalid address "${address}": expected host:port, such as host:7400 or [::1]:7400`;
+    const message = `invalid address "${quotable(String(address))}": expected host:port, such as host:7400 or [::1]:7400`;
     throw new QuorateError('invalid-config', message, { details: { address } });
   }
   return { host, port };

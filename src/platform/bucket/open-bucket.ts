@@ -5,6 +5,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import { quotable } from '../../base/quoting.ts';
 import { adaptBucket } from '../../ports/application-bucket.ts';
 import {
   type Bucket,
@@ -85,7 +86,10 @@ function pathOf(text: string): string {
 /** Platforms give a service its bucket's name without a scheme, or leave a variable unexpanded. */
 function checkBareName(text: string, location: string, { isShared, warn }: BucketUse): void {
   if (path.isAbsolute(text) || /^(\.\.?([\\/]|$)|file:)/i.test(text)) return;
-  const meaning = `\`cluster.bucket\` is ${JSON.stringify(text)}, which means the local directory ${location}`;
+  // A connection string may have been given in place of a URL.
+  const shown = quotable(text);
+  const directory = shown === text ? location : 'of that name';
+  const meaning = `\`cluster.bucket\` is ${JSON.stringify(shown)}, which means the local directory ${directory}`;
   const advice = text.includes('$')
     ? 'Check that its variable is expanded, or start a directory with "./"'
     : `Write s3://${text} for a bucket, or ./${text} for a directory`;

@@ -42,14 +42,14 @@ test('filters by level', () => {
 
 test("logs an error's message and cause", () => {
   const { lines, logger } = record();
-  const cause = Object.assign(new Error('EIO'), { errno: -5 });
+  const cause = Object.assign(new Error('EIO'), { code: 'EIO' });
   logger.warn({ err: new QuorateError('disk-failed', 'reading', { cause }) }, 'trouble');
   expect(lines[0]).toMatchObject({
     err: {
       type: 'QuorateError',
       code: 'disk-failed',
       message: 'reading',
-      cause: { type: 'Error', message: 'EIO', errno: -5 },
+      cause: { type: 'Error', message: 'EIO', code: 'EIO' },
     },
   });
 });

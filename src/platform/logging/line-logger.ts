@@ -46,31 +46,25 @@ export function jsonLine(info: LogFacts): string {
   try {
     return JSON.stringify(info, factOf);
   } catch {
-    // Handlers throw errors with cycles, such as those of HTTP clients. The line must not be lost.
+    // A field has a cycle. The line must not be lost.
     const fields = Object.entries(info).map(([name, value]) => [name, serializable(value)]);
     return JSON.stringify(Object.fromEntries(fields), factOf);
   }
 }
 
 function serializable(value: unknown): unknown {
-  const summary = (): unknown =>
-    isError(value) ? { type: value.name, message: value.message, stack: value.stack } : notJson;
-  for (const candidate of [() => value, summary]) {
-    try {
-      JSON.stringify(candidate(), factOf);
-      return candidate();
-    } catch {
-      // Not serializable, so try the next, simpler form.
-    }
+  try {
+    JSON.stringify(value, factOf);
+    return value;
+  } catch {
+    return notJson;
   }
-  return notJson;
 }
 
 function factOf(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   if (value instanceof Uint8Array) return `${value.length} bytes`;
   if (!isError(value)) return value;
-  const { name, message, stack, cause } = value;
-  const more: object = value;
-  return { ...more, type: name, message, stack, ...(cause === undefined ? {} : { cause }) };
+  const { name, message, code, stack, cause, errors } = Object(value);
+  return { type: name, message, code, stack, cause, errors };
 }

@@ -4,6 +4,7 @@
  */
 
 import { invalid } from '../../base/invalid.ts';
+import { quotable } from '../../base/quoting.ts';
 import { parseUrls, sameEndpoint } from '../../etcd/urls.ts';
 import type { Flags } from './flag-texts.ts';
 
@@ -40,7 +41,7 @@ export function clusterSettings(flags: Flags, name: string, isThere: boolean): C
 
 function founder(text: string): ClusterSettings['initialCluster'][number] {
   const at = text.indexOf('=');
-  if (at < 1) throw invalid(`initial-cluster: "${text}" is not NAME=URL`);
+  if (at < 1) throw invalid(`initial-cluster: "${quotable(text)}" is not NAME=URL`);
   const url = text.slice(at + 1);
   parseUrls([url], 'initial-cluster');
   return { name: text.slice(0, at), url };

@@ -4,6 +4,7 @@ import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { has } from '../../base/prototypes.ts';
+import { parseQuietly, quotable, shortened } from '../../base/quoting.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
@@ -82,7 +83,7 @@ export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<V
   const isObject = (typeof like === 'object' || typeof like === 'function') && like !== null;
   if (!isObject || !(has(like, '~standard') || (has(like, 'encode') && has(like, 'decode')))) {
     const given = isObject ? `{ ${Object.keys(like).join(', ')} }` : String(like);
-    const text = `the format must be json(), text, bytes or a schema, not ${given}`;
+    const text = `the format must be json(), text, bytes or a schema, not ${quotable(given)}`;
     throw new QuorateError('invalid-config', text);
   }
   if (!has(like, '~standard')) return like;
@@ -102,7 +103,7 @@ export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<V
 /** Editors on Windows start files with a byte order mark, and `etcdctl put` passes it on. */
 function parseJson(bytes: Uint8Array): unknown {
   const json = strictText(bytes);
-  return JSON.parse(json.startsWith('\uFEFF') ? json.slice(1) : json);
+  return parseQuietly(json.startsWith('\uFEFF') ? json.slice(1) : json);
 }
 
 /** Rejects a value that the schema would not accept when it is read back, such as a Date. */
@@ -213,10 +214,12 @@ export function decodeKeyValue<Value>(
   }
 }
 
+const quotedMax = 1_024;
+
 /** The error for a stored value that its format rejected. */
 function invalidValue(key: string, cause: unknown, fields: object): QuorateError {
   const reason = cause instanceof Error ? cause.message : String(cause);
-  const message = `the value of "${key}" is invalid: ${reason}`;
+  const message = `the value of "${shortened(key, quotedMax)}" is invalid: ${shortened(reason, quotedMax)}`;
   const details = { key, ...fields, ...(cause instanceof QuorateError ? cause.details : {}) };
   return new QuorateError('invalid-input', message, { cause, details });
 }

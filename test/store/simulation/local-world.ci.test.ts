@@ -149,8 +149,9 @@ it('planned changes of leader drop no channel message', async () => {
     await done;
   };
   const leader = async () => {
-    const members = await cluster.run(clients[0]!.store!.members());
-    return replicas.find(({ name }) => members.some((each) => each.leader && each.name === name))!;
+    const running = replicas.filter(({ isGone }) => !isGone);
+    const { leader: id } = await cluster.run(running[0]!.backend!.served!.kv.status());
+    return running.find(({ backend }) => backend!.served!.kv.memberId === id)!;
   };
   const first = await leader();
   const { kv } = replicas.find((each) => each !== first)!.backend!.served!;

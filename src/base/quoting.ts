@@ -1,0 +1,38 @@
+/** Makes text fit for an error message or a log line: bounded, and without the credentials that URLs carry. */
+
+const valueCharactersMax = 200;
+const userInfo = /:\/\/[^\s/]*@/g;
+/** Parameters of signed URLs and connection strings, such as `sig`, `api_key` and `AccountKey`. */
+const secretParameter =
+  /((?:^|[?&;"'])[\w-]{0,40}(?:key|sig|signature|token|secret|password|credential)=)[^\s&;"']+/gi;
+
+/** Keeps both ends, because a stack's frames follow its message. */
+export function shortened(text: string, charactersMax: number): string {
+  if (text.length <= charactersMax) return text;
+  const half = Math.floor(charactersMax / 2);
+  return `${text.slice(0, half)}…(${text.length - 2 * half} more characters)…${text.slice(-half)}`;
+}
+
+export function withoutCredentials(text: string): string {
+  if (!text.includes('@') && !text.includes('=')) return text;
+  return text.replace(userInfo, '://***@').replace(secretParameter, '$1***');
+}
+
+/** A value that the caller gave. It may be a mistyped address, so any `user:password@` is hidden. */
+export function quotable(value: string): string {
+  const at = value.lastIndexOf('@');
+  const start = /^[^:@]*:\/\//.exec(value)?.[0].length ?? 0;
+  const hasPassword = at > start && value.slice(start, at).includes(':');
+  const text = hasPassword ? `${value.slice(0, start)}***${value.slice(at)}` : value;
+  return withoutCredentials(shortened(text, valueCharactersMax));
+}
+
+/** Like `JSON.parse`, whose own error quotes the text. That may be a key or a token. */
+export function parseQuietly(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    const { message } = error as Error;
+    throw message.includes('"') ? new SyntaxError('the text is not valid JSON') : error;
+  }
+}
