@@ -257,6 +257,8 @@ class KvService {
 
   async close(): Promise<void> {
     const { auth, leases, cluster, housekeeping, hub, proposer } = this.parts;
+    const handingOver = this.parts.store.beforeClosing();
+    if (handingOver !== undefined) await handingOver;
     for (const stop of this.#stop.splice(0)) stop();
     this.#cancelLeaderless();
     this.parts.store.close();

@@ -62,6 +62,11 @@ export class ChannelRouter {
     this.#handOver.leadershipChanged(leadership);
   }
 
+  /** What closing must wait for. It never rejects. */
+  beforeClosing(): Promise<void> | undefined {
+    return this.#handOver.beforeClosing();
+  }
+
   close(): void {
     this.#handOver.close();
     this.#hub.endAll();

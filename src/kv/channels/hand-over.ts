@@ -57,7 +57,7 @@ export class HandOver {
     host.proposer.onLeaderCall(leaderRequestKinds.channelHandOver, async (chunk) =>
       this.#receive(chunk),
     );
-    host.member.farewells.add(this.#beforeClosing);
+    host.member.farewells.add(this.beforeClosing);
   }
 
   leadershipChanged(leadership: Leadership): void {
@@ -76,24 +76,23 @@ export class HandOver {
   }
 
   close(): void {
-    this.#host.member.farewells.delete(this.#beforeClosing);
+    this.#host.member.farewells.delete(this.beforeClosing);
     this.#endArrival();
     this.#changed.fire(undefined);
   }
 
-  /** A member that closes as the leader would stop as soon as it has a successor. */
-  readonly #beforeClosing = (): Promise<void> | undefined => {
+  /** Passes leadership and the sessions on, while the service and its member still run. */
+  readonly beforeClosing = (): Promise<void> | undefined => {
     const { member, proposer, logger } = this.#host;
-    const hasSessions = !this.#hub.isEmpty || this.arrival !== undefined;
-    if (!hasSessions || !this.#isSupported()) return this.#sending;
+    if (member.isClosing || proposer.closed) return undefined;
+    if (this.arrival !== undefined) return this.arrival.then(this.beforeClosing);
+    if (this.#hub.isEmpty || !this.#isSupported()) return this.#sending;
     const { voters } = proposer.group.status().configuration;
     if (!voters.some((id) => id !== member.id && this.#isUp(id))) return undefined;
-    return Promise.resolve(this.arrival)
-      .then(() => proposer.group.transferLeadership(0, { timeoutMs: transferMsMax }))
-      .then(
-        () => this.#sending,
-        (err: unknown) => logger.debug({ err }, 'found no successor for the channels'),
-      );
+    return proposer.group.transferLeadership(0, { timeoutMs: transferMsMax }).then(
+      () => this.#sending,
+      (err: unknown) => logger.debug({ err }, 'found no successor for the channels'),
+    );
   };
 
   #isUp(peer: number): boolean {
@@ -113,12 +112,13 @@ export class HandOver {
   }
 
   #startSending(term: number): void {
-    const sending = this.#send(term, this.#hub.release())
+    const sessions = this.#hub.release();
+    const sending = this.#send(term, sessions)
       .catch((err: unknown) => this.#host.logger.debug({ err }, 'could not hand the channels over'))
       .finally(() => {
         if (this.#sending === sending) this.#sending = undefined;
       });
-    this.#sending = sending;
+    if (sessions.length > 0) this.#sending = sending;
   }
 
   /** Also sends an empty list, because the next leader waits for it. */

@@ -122,6 +122,11 @@ export class StoreRouter {
       : this.#forward(request, options);
   }
 
+  /** What closing must wait for. It never rejects. */
+  beforeClosing(): Promise<void> | undefined {
+    return this.#channels.beforeClosing();
+  }
+
   close(): void {
     this.#stopListening();
     this.#service.close();

@@ -19,15 +19,17 @@ export interface LocalRead {
   readonly storeRevision: number | undefined;
 }
 
-/** A save settles after as long as the previous one took, within these limits, so it seldom waits long. */
+/** A save settles after as long as the slower recent ones took, within these limits. */
 const settleMs = { min: 5, max: 50 };
 /** A request that has missed more saves counts as outdated. */
 const versionsMax = 200;
+/** The share of a slow save's duration that still counts after the next save. */
+const decay = 0.8;
 
 export class Overlaps {
   readonly #client: RetryingClient;
   readonly #map: SessionMap<object>;
-  #lastSaveMs = 0;
+  #slowSaveMs = 0;
 
   constructor(client: RetryingClient, map: SessionMap<object>) {
     this.#client = client;
@@ -44,7 +46,7 @@ export class Overlaps {
   /** When a save that is sent now settles. */
   settlesMs(): number {
     const { clock, backend } = this.#client;
-    const delayMs = Math.min(Math.max(this.#lastSaveMs, settleMs.min), settleMs.max);
+    const delayMs = Math.max(this.#slowSaveMs, settleMs.min);
     return Math.floor(clock.wallMs() + (backend.hasManualClock ? 0 : delayMs));
   }
 
@@ -53,7 +55,8 @@ export class Overlaps {
     const { clock } = this.#client;
     const startMs = clock.monotonicMs();
     const seen = await saving;
-    this.#lastSaveMs = clock.monotonicMs() - startMs;
+    const tookMs = Math.min(clock.monotonicMs() - startMs, settleMs.max);
+    this.#slowSaveMs = Math.max(tookMs, this.#slowSaveMs * decay);
     const leftMs = (seen?.settlesMs ?? 0) - clock.wallMs();
     // A timer can fire a millisecond early.
     if (leftMs > 0) await this.#client.rest(Math.min(leftMs, settleMs.max) + 1);
