@@ -95,10 +95,13 @@ function cached(clock: Pick<Clock, 'wallMs'>, source: AccessSource): AccessSourc
     const leftMs = (last?.expiration ?? 0) - nowMs;
     if (leftMs > renewBeforeMs) return last!;
     const pauseMs = leftMs > 0 ? Math.min(leftMs / 2, 30_000) : 1_000;
-    if (renewal === undefined || Math.abs(nowMs - renewal.atMs) >= pauseMs)
+    if (renewal === undefined || Math.abs(nowMs - renewal.atMs) >= pauseMs) {
       renewal = { access: renew(), atMs: nowMs };
+      // Its error reaches the callers that come after the token has expired.
+      renewal.access.catch(() => {});
+    }
     // A slow or failed renewal matters only once the token has expired.
-    return leftMs > 0 ? Promise.race([last!, renewal.access]) : renewal.access;
+    return leftMs > 0 ? last! : renewal.access;
   };
 }
 

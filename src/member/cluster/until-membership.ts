@@ -2,6 +2,7 @@
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { whenResolved } from '../../ports/when-resolved.ts';
 
 /** The member whose view of the membership is watched. */
 export interface MembershipHost {
@@ -37,7 +38,7 @@ export async function untilMembership(
       whenFired([signal], () => resolve('aborted')),
     );
     const closing = new QuorateError('closing', 'this member has closed', { maybeApplied: true });
-    void host.closed.then(() => reject(closing));
+    stops.push(whenResolved(host.closed, () => reject(closing)));
     check();
   });
   return found.finally(() => {

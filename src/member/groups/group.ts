@@ -9,6 +9,7 @@ import type { SessionMark } from '../../engine/group/envelope.ts';
 import type { Machine } from '../../engine/group/machine.ts';
 import type { GroupId } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { whenResolved } from '../../ports/when-resolved.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Status } from '../../raft/status.ts';
 import {
@@ -127,10 +128,13 @@ export class Group<State extends Machine = Machine> {
     this.name = init.name;
     this.machine = init.machine;
     this.#host = init.host;
-    const deleted = new Promise<QuorateError>((resolve) => {
-      this.#settleDeleted = resolve;
+    this.ended = new Promise((resolve) => {
+      const stopListening = whenResolved(init.host.closed, resolve);
+      this.#settleDeleted = (error) => {
+        stopListening();
+        resolve(error);
+      };
     });
-    this.ended = Promise.race([deleted, init.host.closed]);
   }
 
   /**

@@ -12,6 +12,7 @@
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { whenResolved } from '../../ports/when-resolved.ts';
 import type { Jobs } from './jobs.ts';
 import type { Leadership } from './leadership.ts';
 
@@ -91,15 +92,16 @@ class LeadingJob<Value> {
     };
     const stopListening = host.onLeadership(() => this.#check());
     const unlisten = whenFired([host.jobs.ending], (reason) => this.#stop(reason));
-    this.#stopListening = () => {
-      stopListening();
-      unlisten();
-      signal?.removeEventListener('abort', onAbort);
-    };
-    void host.closed.then((error) => {
+    const stopAwaitingEnd = whenResolved(host.closed, (error) => {
       const closing = new QuorateError('closing', 'the member has closed', { cause: error });
       this.#end(() => reject(error?.code === 'group-deleted' ? error : closing));
     });
+    this.#stopListening = () => {
+      stopListening();
+      unlisten();
+      stopAwaitingEnd();
+      signal?.removeEventListener('abort', onAbort);
+    };
     if (signal?.aborted === true) onAbort();
     else signal?.addEventListener('abort', onAbort, { once: true });
   }

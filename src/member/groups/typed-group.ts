@@ -13,6 +13,7 @@ import type { Changes } from '../../machine/change-history.ts';
 import type { AnyDefinition } from '../../machine/definition.ts';
 import { asyncCommands, outsideReads } from '../../machine/outside-reads.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
+import { whenResolved } from '../../ports/when-resolved.ts';
 import { type BackupOptions, backupOptionNames } from '../backup/backups.ts';
 import { GroupExport } from '../backup/group-export.ts';
 import { type RequestOptions, requestOptionNames, requestOptionsOf } from '../requests.ts';
@@ -137,6 +138,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     const stopListening = history.onChange(() => wake());
     const onAbort = (): void => wake();
     signal?.addEventListener('abort', onAbort);
+    const stopAwaitingEnd = whenResolved(this.ended, () => wake());
     try {
       while (signal?.aborted !== true && !this.#ended) {
         const next = history.after(after);
@@ -145,13 +147,13 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
           yield next;
           continue;
         }
-        const woken = new Promise<void>((resolve) => {
+        await new Promise<void>((resolve) => {
           wake = resolve;
         });
-        await Promise.race([woken, this.ended]);
       }
     } finally {
       stopListening();
+      stopAwaitingEnd();
       signal?.removeEventListener('abort', onAbort);
     }
   }

@@ -7,6 +7,7 @@ import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
 import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { whenResolved } from '../../ports/when-resolved.ts';
 import {
   type AttemptLimits,
   Backend,
@@ -157,13 +158,9 @@ export class KvBackend extends Backend {
   }
 
   override onEnd(listener: (error: QuorateError) => void): () => void {
-    let wanted = true;
-    void this.#member.closed.then((error) => {
-      if (wanted) listener(error ?? new QuorateError('closing', 'the member has closed'));
-    });
-    return () => {
-      wanted = false;
-    };
+    return whenResolved(this.#member.closed, (error) =>
+      listener(error ?? new QuorateError('closing', 'the member has closed')),
+    );
   }
 
   override async close(): Promise<void> {

@@ -82,7 +82,6 @@ export class RunState {
   #hasHandedOver = false;
   /** Whether other calls were open when the last one returned, as in a race. */
   #overlapped = false;
-  #whenOver: Promise<void> | undefined;
   #cancelIdle: Cancel | undefined;
   #wake: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
 
@@ -109,14 +108,6 @@ export class RunState {
 
   get #host(): StepHost {
     return this.#parts.link.host;
-  }
-
-  whenOver(): Promise<void> {
-    this.#whenOver ??= new Promise((resolve) => {
-      if (this.over.aborted) resolve();
-      else this.over.subscribe(() => resolve());
-    });
-    return this.#whenOver;
   }
 
   /**
@@ -233,7 +224,6 @@ export class RunState {
   reopen(): void {
     this.#phase = { name: 'running' };
     this.over = new CancelController();
-    this.#whenOver = undefined;
     this.keptEpoch = undefined;
   }
 

@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { journalLimits } from '../../primitives/queue/journal.ts';
@@ -261,7 +262,14 @@ export class StepRunner {
 
   /** Resolves once the recorded outcomes have been replayed. */
   whenQuiet(): Promise<unknown> {
-    return Promise.race([this.#gate?.pass(), this.state.whenOver()]);
+    const passed = this.#gate?.pass();
+    return new Promise<void>((resolve) => {
+      const unlisten = whenFired([this.state.over], () => resolve());
+      void Promise.resolve(passed).then(() => {
+        unlisten();
+        resolve();
+      });
+    });
   }
 
   /** Reserves a turn before the next outcome. Returns the function that lets it come. */
