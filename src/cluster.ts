@@ -2,6 +2,7 @@
 
 import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { withLookUp } from './client/endpoint-source.ts';
 import { encryptionKeys } from './cluster/options.ts';
 import { BucketAccess } from './cluster/record/bucket-access.ts';
 import { noRecordError, RecordRepository } from './cluster/record/record.ts';
@@ -106,15 +107,19 @@ const restoreNames: NamesOf<RestoreClusterOptions> = {
 };
 
 /**
- * Reads the members' current addresses from the bucket. Pass the result to `connect()`.
+ * Reads the members' current addresses from the bucket. Pass the result to `connect()`: that client
+ * reads them again when a member fails, and so follows the cluster through deploys.
  * @throws QuorateError `file-not-found` if the bucket has no cluster, `bucket-failed`, `bucket-rejected`
  */
 export async function findCluster(options: ClusterLocation): Promise<FoundCluster> {
   checkOptions(options, locationNames, true);
   const { records, access } = await locate(options);
-  const record = await records.read();
-  if (record === undefined) throw noRecordError(records.access.opened.location);
-  return { ...access, endpoints: record.members.map(({ address }) => address) };
+  const lookUp = async (): Promise<ReadonlyMap<string, string>> => {
+    const record = await records.read();
+    if (record === undefined) throw noRecordError(records.access.opened.location);
+    return new Map(record.members.map(({ address, name }) => [address, name]));
+  };
+  return { ...access, endpoints: withLookUp([...(await lookUp()).keys()], lookUp) };
 }
 
 /**

@@ -23,6 +23,7 @@ import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import { sleep } from '../ports/sleep.ts';
 import type { Streams } from '../ports/streams.ts';
+import { refresherOf } from './endpoint-source.ts';
 
 /** The platform services that a client depends on. */
 export interface ClientPorts {
@@ -76,6 +77,7 @@ export class Connection {
     batch: { taken: 0, queue: [] },
     lease: { taken: 0, queue: [] },
   };
+  readonly #refresh: () => void;
   #endpoints: readonly string[];
   #memberNames: ConnectionInit['memberNames'];
   #at: number;
@@ -91,6 +93,11 @@ export class Connection {
     const randomBytes = (size: number): Uint8Array => crypto.randomBytes(size);
     this.#endpoints = endpoints;
     this.#memberNames = init.memberNames;
+    this.#refresh = refresherOf(endpoints, {
+      clock,
+      logger,
+      use: (members) => this.redirect(0, members),
+    });
     // Start at a random endpoint to spread clients across members.
     this.#at = random.below(endpoints.length);
     this.#peers = new Peers({
@@ -222,6 +229,7 @@ export class Connection {
     }
     const endpoints = this.#endpoints;
     if (isFull.has(error.code) || endpoints[this.#at] !== endpoint) return;
+    if (!this.#closed) this.#refresh();
     this.#at = (this.#at + 1) % endpoints.length;
   }
 

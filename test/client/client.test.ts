@@ -1,5 +1,6 @@
 /** Clients outside the cluster: the calls they can make, and that each applies exactly once. */
 import { afterEach, expect, test } from 'vitest';
+import { withLookUp } from '../../src/client/endpoint-source.ts';
 import { connect } from '../../src/client.ts';
 import { type TestCluster, type TestClusterOptions, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -52,6 +53,20 @@ test('runs commands and queries of a typed machine through any member', async ()
   expect(new Set(all).size).toBe(500);
   expect(await client.counters.queries.get('b', { consistency: 'local' })).toBeLessThanOrEqual(500);
   expect(await client.counters.queries.get('b')).toBe(500);
+});
+
+test('looks the members up again when those that it knows are gone, even if a lookup fails', async () => {
+  const opened = await cluster();
+  await opened.group('counters', counters);
+  const gone = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  let lookUps = 0;
+  const endpoints = withLookUp(gone, async () => {
+    if (++lookUps === 1) throw new Error('the bucket is down');
+    return new Map(endpointsOf(opened).map((address) => [address, '']));
+  });
+  expect(structuredClone(endpoints)).toEqual(gone);
+  expect(await clientOf(endpoints).counters.commands.inc('a')).toBe(1);
+  expect(lookUps).toBe(2);
 });
 
 test('proposes raw bytes, deduplicates them by a session that the caller supplies, and reaches the leader with callLeader()', async () => {
