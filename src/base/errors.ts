@@ -51,7 +51,7 @@ export const errorCodes = {
   'version-not-active': {
     retryable: true,
     meaning:
-      'That version of the state machine is not active yet, because some members do not support it.',
+      'That version or command of the state machine is not active yet, because some members do not support it.',
   },
   'machine-too-old': {
     retryable: false,
@@ -206,7 +206,7 @@ export const errorCodes = {
   'replica-diverged': {
     retryable: false,
     meaning:
-      'On this member the state of a group differs from the others: they run different code of the same version, or the machine is not deterministic.',
+      'On this member the state of a group differs from the agreed one: its code has changed without a new version, or the machine is not deterministic.',
   },
   'machine-failed': {
     retryable: false,

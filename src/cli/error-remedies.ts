@@ -165,7 +165,7 @@ export const errorRemedies: Readonly<
   'unknown-transfer': 'No action is needed: the transfer restarts automatically.',
   'not-a-member': 'Check the path.',
   'replica-diverged':
-    'Fix the cause, then start the member with `repair`. A changed command needs a new version.',
+    'Roll the code back: a changed command needs a new `version`. Start a quarantined member with `repair`.',
   'machine-failed': 'Fix what the message describes, then restart.',
   'member-failed': 'Restart the member, and report the message: this is a bug in Quorate.',
   aborted: 'For a write, check `maybeApplied`.',

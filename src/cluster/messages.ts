@@ -40,7 +40,8 @@ export interface Application extends Place {
 
 export type CoordinatorRequest =
   | Application
-  | { readonly type: 'withdraw'; readonly id: string }
+  /** `member` has stopped for good. Releases before 0.7 ignore it. */
+  | { readonly type: 'withdraw'; readonly id: string; readonly member?: MemberId }
   /** A member asks whether it is ready, or may leave. `id` is new for each wait. */
   | { readonly type: 'ask'; readonly id: string }
   | { readonly type: 'status' }
@@ -172,6 +173,8 @@ export interface Verdict {
   readonly mayStop?: boolean;
   /** The size of the coordinator's copy of the store. Absent before release 0.6. */
   readonly storeBytes?: number | undefined;
+  /** What the coordinator's application runs. Absent before release 0.7. */
+  readonly kind?: 'store' | 'machines' | undefined;
   /** In response to `lease`. Absent if the coordinator doesn't hold the lease. */
   readonly grant?: Grant | undefined;
 }

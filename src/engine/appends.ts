@@ -49,6 +49,11 @@ export class Appends {
     return oldest === undefined ? 0 : this.#context.nowMs - oldest.sinceMs;
   }
 
+  /** Whether some append of this replica is not durable yet. */
+  isWaiting(replica: Replica): boolean {
+    return this.#waiting.some((each) => each.replica === replica);
+  }
+
   /** Drops the pending appends of a replica whose group was deleted. */
   removed(replica: Replica): void {
     this.#waiting = this.#waiting.filter((each) => each.replica !== replica);

@@ -47,6 +47,8 @@ export const callKinds = {
   retainLog: 20,
   /** A leader of release 0.4 has synced an entry. Accepted and ignored. */
   announce: 21,
+  /** A member lists the groups that it stores but does not serve. Needs release 0.7. */
+  abstain: 22,
 } as const;
 
 export interface ForwardCall {

@@ -122,10 +122,11 @@ export class ClientCalls {
     if (type === undefined) return false;
     const call = decodeClientCall(type, payload);
     const group = this.#system.groupNamed(call.group)?.id;
-    const machine = group === undefined ? undefined : this.#context.replicas.get(group)?.machine;
-    if (group === undefined || machine === undefined) {
+    const replica = group === undefined ? undefined : this.#context.replicas.get(group);
+    if (group === undefined || replica === undefined || replica.isPassive) {
       throw new QuorateError('unknown-group', `group ${call.group} is not open on this member`);
     }
+    const { machine } = replica;
     const respond = (outcome: Outcome): void => {
       const isKept = !outcome.ok && keptRefusals.has((outcome.error as QuorateError).code);
       answer(isKept ? encoded(machine, outcome) : toCallResult(machine, outcome));

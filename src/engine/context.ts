@@ -55,6 +55,8 @@ export class Context implements ContextInit {
   peers!: Peers;
   /** Whether the cluster manages itself, so that members come and go routinely. */
   isManaged = false;
+  /** While set, proposals and reads of the application's groups stay queued. */
+  holdsRequests = false;
   /** Traces Raft activity, if set. */
   observer: EngineObserver | undefined;
   /** The monotonic clock at the last tick. */

@@ -12,6 +12,7 @@ import { hasRelease, knownFeatures, type Release } from '../base/features.ts';
 import { Appends } from './appends.ts';
 import { releasableIndex } from './cache-release.ts';
 import { ClientCalls } from './client-calls.ts';
+import { Closing } from './closing.ts';
 import { Cluster, type ClusterInit } from './cluster/cluster.ts';
 import { Failover } from './cluster/failover.ts';
 import { FeatureSwitch } from './cluster/feature-switch.ts';
@@ -20,6 +21,7 @@ import { GroupOpening } from './cluster/group-opening.ts';
 import { LeaderBalancer } from './cluster/leader-balancer.ts';
 import { LostDisks } from './cluster/lost-disks.ts';
 import { Majority } from './cluster/majority.ts';
+import { PassiveGroups } from './cluster/passive-groups.ts';
 import { RemovedGroups } from './cluster/removed-groups.ts';
 import { SplitWatch } from './cluster/split-watch.ts';
 import type { SystemMachine, SystemState } from './cluster/system-machine.ts';
@@ -31,7 +33,8 @@ import type { Event } from './event.ts';
 import type { Position } from './group/machine.ts';
 import type { Replica } from './group/replica.ts';
 import type { GroupState } from './group/state.ts';
-import { handOver, Transfers } from './group/transfers.ts';
+import { Transfers } from './group/transfers.ts';
+import { Abstentions } from './guards/abstentions.ts';
 import { HashChecks } from './guards/hash-checks.ts';
 import { LostLogs } from './guards/lost-logs.ts';
 import type { Quarantine } from './guards/quarantine.ts';
@@ -80,7 +83,8 @@ export class Engine {
   readonly #snapshots: SnapshotWork;
   readonly #quarantine: Quarantine;
   readonly #lost: LostLogs;
-  readonly #hashes: HashChecks;
+  readonly hashes: HashChecks;
+  readonly passive: PassiveGroups;
   readonly messages: Messages;
   readonly #appends: Appends;
   readonly #transfers: Transfers;
@@ -98,7 +102,7 @@ export class Engine {
   readonly #opening: GroupOpening;
   readonly #stalls: StallWatch;
   readonly #leaderBalancer: LeaderBalancer;
-  #closeByMs = 0;
+  readonly #closing: Closing;
 
   /** Creates the components in dependency order. */
   constructor(init: EngineInit) {
@@ -109,7 +113,8 @@ export class Engine {
     this.#snapshots = snapshots;
     this.#quarantine = quarantine;
     const lost = new LostLogs(context, quarantine);
-    const hashes = new HashChecks(context, quarantine);
+    const abstentions = new Abstentions(context);
+    const hashes = new HashChecks(context, { quarantine, abstentions, system });
     const failover = new Failover(context);
     this.#failover = failover;
     const messages = new Messages(context, { snapshots, lost, failover, keepBeginning });
@@ -124,7 +129,16 @@ export class Engine {
     const requests = new GroupRequests(context, { system, transfers, pendingCalls });
     const clients = new ClientCalls(context, { system, requests });
     const lostDisks = new LostDisks(context, { ...init, hasSecret: init.mac !== undefined });
-    const parts = { system, snapshots, hashes, messages, pendingCalls, clients, lostDisks };
+    const parts = {
+      system,
+      snapshots,
+      hashes,
+      messages,
+      pendingCalls,
+      clients,
+      lostDisks,
+      abstentions,
+    };
     const faults = (): readonly string[] => this.faults;
     const calls = new IncomingCalls(context, { ...parts, cluster, admits, features, faults });
     // As in etcd, a server ignores its configured initial members once it has data.
@@ -143,7 +157,8 @@ export class Engine {
       random,
     });
     this.#lost = lost;
-    this.#hashes = hashes;
+    this.hashes = hashes;
+    this.#closing = new Closing(context, { hashes, cluster });
     this.messages = messages;
     this.#appends = appends;
     this.#transfers = transfers;
@@ -154,13 +169,26 @@ export class Engine {
     this.#pendingCalls = pendingCalls;
     this.#requests = requests;
     this.#stalls = new StallWatch(context);
-    this.#leaderBalancer = new LeaderBalancer(context);
+    this.#leaderBalancer = new LeaderBalancer(context, abstentions);
     const elections = new FirstElections(context);
     this.#elections = elections;
     const majority = new Majority(context, system);
     this.#majority = majority;
     const guards = { quarantine, lost, hashes, majority };
-    this.#opening = new GroupOpening(context, { system, snapshots, ...guards, elections });
+    const retirePassive = (group: GroupId): boolean => this.passive.retire(group);
+    this.#opening = new GroupOpening(context, {
+      system,
+      snapshots,
+      ...guards,
+      elections,
+      retirePassive,
+    });
+    this.passive = new PassiveGroups(context, {
+      ...{ system, appends, abstentions },
+      isOpening: (group) => this.#opening.isLoading(group),
+      load: (record, then) => this.#opening.loadPassive(record, then),
+      forget: (replica) => removedGroups.forget(replica),
+    });
     const target = { machine: system, state: init.systemState };
     this.#opening.start(SYSTEM_GROUP, target, init.systemApplied);
     cluster.update();
@@ -200,6 +228,22 @@ export class Engine {
   /** Proposes a level that was held back, if this member leads and all members support it. */
   activate(release: Release): void {
     this.#features.activate(release);
+  }
+
+  /** While set, proposals and reads of the application's groups stay queued. */
+  get holdsRequests(): boolean {
+    return this.#context.holdsRequests;
+  }
+
+  set holdsRequests(holds: boolean) {
+    this.#context.holdsRequests = holds;
+    for (const replica of this.replicas()) replica.resume();
+    this.#context.emit({ type: 'membership' });
+  }
+
+  /** Whether the application waits for a group to open. */
+  get isOpening(): boolean {
+    return this.#opening.isWaiting || this.#opening.isLoading();
   }
 
   /** Whether the group's machine is installing a snapshot, so that its state is incomplete. */
@@ -293,7 +337,7 @@ export class Engine {
       case 'cancel-open':
         return this.#opening.cancel(event.ticket);
       case 'close':
-        return this.#beginClose();
+        return this.#closing.begin();
       default:
         this.#context.peers.handle(event);
         if (event.type === 'link-received') this.#respondEarly();
@@ -316,7 +360,8 @@ export class Engine {
     this.cluster.tick();
     this.#features.tick();
     this.#opening.tick();
-    this.#hashes.tick();
+    this.passive.tick();
+    this.hashes.tick();
     context.peers.tick(nowMs);
     // Skip the quorum warning while a group is waiting to open, which already logs the missing
     // quorum.
@@ -329,7 +374,7 @@ export class Engine {
     this.#stalls.tick({ lateMs, diskStalledMs: this.#appends.stalledMs });
     if (!this.#stalls.hasStalled) this.#leaderBalancer.tick();
     this.#snapshots.tick();
-    if (context.state === 'closing') this.#continueClosing();
+    if (context.state === 'closing') this.#closing.step();
   }
 
   #endOfTurn(): void {
@@ -368,35 +413,16 @@ export class Engine {
     const { log, settings } = this.#context;
     const { making, receive } = this.#snapshots;
     const bytesMin = log.space === 'enough' ? settings.snapshotAfterBytes : 0;
-    const due = turning.filter(
-      ({ machine, bytesSinceSnapshot }) =>
+    const due = turning.filter((replica) => {
+      const { machine, bytesSinceSnapshot } = replica;
+      if (replica.isPassive || (replica.isReplaying && !replica.storeIsFull)) return false;
+      return (
         machine.kept !== undefined ||
         bytesSinceSnapshot >= bytesMin ||
-        (machine.outdatedUpTo ?? 0) > 0,
-    );
+        (machine.outdatedUpTo ?? 0) > 0
+      );
+    });
     const isBusy = making.size > 0 || receive.held.length > 0;
     if (isBusy || due.length > 0) this.#snapshots.endOfTurn(due);
-  }
-
-  #beginClose(): void {
-    const context = this.#context;
-    if (context.state !== 'running') return;
-    context.state = 'closing';
-    this.#closeByMs = context.nowMs + context.settings.handOverMsMax;
-    this.#continueClosing();
-  }
-
-  /** Stops the member once it has transferred all leadership, or when that times out. */
-  #continueClosing(): void {
-    const { replicas, nowMs, peers } = this.#context;
-    const led = [...replicas.values()].filter(({ role }) => role === 'leader');
-    for (const replica of led) handOver(replica, peers);
-    // Wait while another voter is connected: a new leader can transfer only once a follower
-    // responds.
-    const isAwaited = led.some(({ configuration }) =>
-      configuration.voters.some((voter) => peers.isUp(voter)),
-    );
-    if (isAwaited && nowMs < this.#closeByMs) return;
-    this.#context.stop(null);
   }
 }

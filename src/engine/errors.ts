@@ -37,3 +37,25 @@ export function noLeaderError(group: GroupId, leader: MemberId): QuorateError {
   const text = `this member is not the leader of group ${group}`;
   return new QuorateError('no-leader', text, { details: { leader } });
 }
+
+/** The error for a replica of a store in a cluster of state machines, or the reverse. */
+export function wrongKindError(found: 'store' | 'machines'): QuorateError {
+  const [holds, opener, own] =
+    found === 'store'
+      ? ['a store', 'openStore()', 'state machines']
+      : ['state machines', 'openMember()', 'the store'];
+  const text = `this cluster holds ${holds}, so only ${opener} can use it: give ${own} another bucket or prefix, and another \`dataDir\``;
+  return new QuorateError('wrong-cluster', text, { details: { found } });
+}
+
+const misfits: ReadonlySet<string> = new Set([
+  'replica-diverged',
+  'wrong-machine',
+  'machine-too-old',
+  'machine-too-new',
+]);
+
+/** Whether the error says that a machine's code does not fit its group's data. */
+export function isMisfit(error: unknown): error is QuorateError {
+  return error instanceof QuorateError && misfits.has(error.code);
+}

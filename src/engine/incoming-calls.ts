@@ -16,6 +16,7 @@ import {
 } from './cluster/system-machine.ts';
 import type { Context } from './context.ts';
 import { asCoded, noLeaderError } from './errors.ts';
+import type { Abstentions } from './guards/abstentions.ts';
 import type { HashChecks } from './guards/hash-checks.ts';
 import { encodeTerm } from './guards/lost-logs.ts';
 import type { Messages } from './messages.ts';
@@ -31,6 +32,7 @@ export interface CallHandlers {
   readonly cluster: Cluster;
   readonly snapshots: SnapshotWork;
   readonly hashes: HashChecks;
+  readonly abstentions: Abstentions;
   readonly messages: Messages;
   readonly pendingCalls: PendingCalls;
   readonly clients: ClientCalls;
@@ -95,6 +97,9 @@ export class IncomingCalls {
         return pendingCalls.passOperatorCall(payload.slice(), answer);
       case callKinds.hash:
         return hashes.report(from, payload, answer);
+      case callKinds.abstain:
+        this.#parts.abstentions.received(from, payload);
+        return answer({ ok: true, value: emptyBytes });
       case callKinds.term:
         return answer({ ok: true, value: encodeTerm(this.#termOf(decodeGroupCall(payload))) });
       case callKinds.announce:

@@ -64,8 +64,10 @@ export class Turn {
   }
 
   #flush(replica: Replica): boolean {
-    this.#offerProposals(replica);
-    requestReads(replica);
+    if (!this.#context.holdsRequests || replica.id === SYSTEM_GROUP) {
+      this.#offerProposals(replica);
+      requestReads(replica);
+    }
     const hasAppended = this.#drain(replica);
     // The leader waits for a follower's acknowledgement, so a follower that has just appended starts
     // its write first, and applies meanwhile.
@@ -161,8 +163,9 @@ export class Turn {
   }
 
   #command(replica: Replica, envelope: Envelope, { index, term }: Entry): void {
-    if (envelope.kind === 'hash-check') return this.#parts.hashes.applied(replica, index);
+    if (envelope.kind === 'hash-check') return this.#parts.hashes.applied(replica, envelope, index);
     if (envelope.kind === 'features') return this.#parts.features.applied(replica, envelope.body);
+    replica.commandIndex = index;
     const outcome = applied(replica, envelope, { index, term });
     if (envelope.origin === this.#context.self) {
       replica.proposals.applied(envelope.sequence, outcome);

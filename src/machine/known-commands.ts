@@ -46,25 +46,29 @@ export function versionRefusal(
     }
     const message =
       `log entry ${context.index} uses the command ${name}, which version ${active} of this ` +
-      'machine does not define: restore the command, and rename or remove it only in a new ' +
-      'version';
+      'machine does not define: restore the command, and add, rename or remove one only with a ' +
+      'new `version`';
     throw new QuorateError('wrong-machine', message, { details: { command: name, active } });
   }
   const message = `the command ${name} of version ${version} is not that of ${active}`;
   return new QuorateError('machine-too-old', message);
 }
 
+/** Returns an error if the command of this name must not be logged. */
+export type CommandCheck = (name: string) => QuorateError | undefined;
+
 /** Returns an error if a version that would run the command lacks it, so it must not be logged. */
 export function foreignCommand(
   { chain }: DefinitionFacts,
   command: Uint8Array,
+  check?: CommandCheck,
 ): QuorateError | undefined {
   const head = headOf(command);
   if (head === undefined) return undefined;
   const { name, needs, version } = head;
   const lacksIt = (each: DefinitionFacts): boolean =>
     needs <= each.version && each.version <= version && !each.commands.has(name);
-  return chain.some(lacksIt) ? unknown('command', name) : undefined;
+  return chain.some(lacksIt) ? unknown('command', name) : check?.(name);
 }
 
 /** Malformed entries are rejected later, on apply. */

@@ -6,6 +6,7 @@
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { addProperty } from '../base/prototypes.ts';
+import type { FieldHash } from '../engine/group/machine.ts';
 import type { StoreRange } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import type { Change, Journal } from './journal.ts';
@@ -37,6 +38,7 @@ export class MachineState {
   readonly #plainNames: readonly string[];
   /** The encoded plain values (non-collection fields), as the last command left them. */
   #plain: readonly Uint8Array[];
+  readonly #initialPlain: readonly Uint8Array[];
   /** The state object passed to commands. */
   readonly forCommands: Record<string, unknown> = {};
   #forQueries: Record<string, unknown> | undefined;
@@ -71,6 +73,7 @@ export class MachineState {
     }
     this.#plainNames = entries.filter(([, part]) => !(part instanceof Part)).map(([name]) => name);
     this.#plain = this.#plainNames.map((name) => encodeValue(definition.state[name]));
+    this.#initialPlain = [...this.#plain];
     for (const name of this.#plainNames) addProperty(this.forCommands, name, undefined);
     this.#setPlain();
     Object.seal(this.forCommands);
@@ -92,12 +95,22 @@ export class MachineState {
   }
 
   get hash(): number {
-    let sum = 0;
-    for (const { table } of this.#parts.values()) sum = addHash(sum, table.hash);
-    for (const [i, name] of this.#plainNames.entries()) {
-      sum = addHash(sum, entryHash(textHash(name) >>> 0, 0, this.#plain[i]!));
-    }
-    return sum;
+    return this.fieldHashes.reduce((sum, { hash }) => addHash(sum, hash), 0);
+  }
+
+  /** These hashes are stored in the log, so their algorithm must never change. */
+  get fieldHashes(): FieldHash[] {
+    const collections = [...this.#parts].map(([name, { table }]) => ({
+      name,
+      hash: table.hash,
+      isInitial: table.hash === 0,
+    }));
+    const plain = this.#plainNames.map((name, i) => ({
+      name,
+      hash: entryHash(textHash(name) >>> 0, 0, this.#plain[i]!),
+      isInitial: equalBytes(this.#plain[i]!, this.#initialPlain[i]!),
+    }));
+    return [...collections, ...plain];
   }
 
   /**

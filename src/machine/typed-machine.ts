@@ -13,6 +13,7 @@ import { withAdditions } from '../base/prototypes.ts';
 import type { WarningLogger } from '../base/warnings.ts';
 import type {
   CommandContext,
+  FieldHash,
   Machine,
   MachineFacts,
   MachineRestore,
@@ -26,7 +27,7 @@ import { ChangeHistory } from './change-history.ts';
 import { decodeEntry, type TypedEntry } from './command-wire.ts';
 import { CommandScope } from './context.ts';
 import { Journal } from './journal.ts';
-import { foreignCommand, versionRefusal } from './known-commands.ts';
+import { type CommandCheck, foreignCommand, versionRefusal } from './known-commands.ts';
 import { checkFacts, knownVersion } from './known-versions.ts';
 import { forgetLocalFailure, throwLocalFailure } from './local-failure.ts';
 import {
@@ -92,6 +93,9 @@ export class TypedMachine<
   #lastIndex = 0;
   /** Used by the engine if the state is stored on disk. */
   readonly kept?: StoredState;
+
+  /** @internal Set by the group, to reject commands that other members lack. */
+  gate: CommandCheck | undefined;
 
   /** Use {@link MachineDefinition.create}. */
   constructor(
@@ -211,7 +215,7 @@ export class TypedMachine<
   }
 
   refusal(command: Uint8Array): QuorateError | undefined {
-    return foreignCommand(this.definition, command);
+    return foreignCommand(this.definition, command, this.gate);
   }
 
   /** Encodes a query for {@link query}. */
@@ -264,6 +268,11 @@ export class TypedMachine<
       sum = addHash(sum, entryHash(2, member, version));
     }
     return sum;
+  }
+
+  /** @internal */
+  fieldHashes(): readonly FieldHash[] {
+    return this.activeVersion === 0 ? [] : this.#state.fieldHashes;
   }
 
   snapshot(): Iterator<Uint8Array, void> {

@@ -10,7 +10,7 @@ import { checkBytes, checkListener } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import { encodeSystemCommand, type SystemCommand } from '../engine/cluster/system-machine.ts';
 import type { Engine } from '../engine/engine.ts';
-import { deletedError } from '../engine/errors.ts';
+import { deletedError, isMisfit } from '../engine/errors.ts';
 import type { Event } from '../engine/event.ts';
 import type { Machine } from '../engine/group/machine.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
@@ -49,6 +49,7 @@ import {
 import { DiskDriver } from './drivers/disk-driver.ts';
 import { Driver, type MemberEffect, wholeMs } from './drivers/driver.ts';
 import type { LinkDriver, LinkTls } from './drivers/link-driver.ts';
+import { CommandOffers } from './groups/command-offers.ts';
 import type { Group } from './groups/group.ts';
 import { Jobs } from './groups/jobs.ts';
 import {
@@ -86,6 +87,8 @@ export class Member implements TypedGroupHost {
   readonly backups: Backups;
   /** Used internally. The running `lead()` jobs. */
   readonly jobs = new Jobs();
+  /** Used internally. Reports the names of the typed machines' commands. */
+  readonly commandOffers = new CommandOffers(this);
   readonly #backupCalls: BackupCalls;
   readonly #operatorCalls: OperatorCalls;
   /** Manages learners, which do not vote until they are promoted. */
@@ -313,7 +316,7 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Opens a group with this state machine, creating the group if needed. Every member must open its
+   * Opens a group with this state machine, creating the group if needed. Every member opens its
    * groups on each start. This needs a quorum: unless `timeoutMs` or `requestTimeoutMs` is set, the
    * call waits indefinitely and logs which members are missing.
    *
@@ -336,7 +339,28 @@ export class Member implements TypedGroupHost {
   ): Promise<Group> {
     options = readOptions(options, requestOptionNames);
     const enter: EnterGroup = (group, machine) => this.#openGroup(group, machine, options);
-    return this.#groups.open(name, stated, enter);
+    try {
+      if (this.#addsWhileStarting(name)) await this.#checkOpenGroups(options);
+      return await this.#groups.open(name, stated, enter);
+    } catch (error) {
+      throw await this.#startError(error);
+    }
+  }
+
+  #addsWhileStarting(name: string): boolean {
+    if (this.manager?.hasCaughtUp !== false || this.engine.holdsRequests) return false;
+    return this.#groups.hasTyped && this.engine.system.groupNamed(name) === undefined;
+  }
+
+  /** A start that its earlier groups reject must not leave a new group behind. */
+  async #checkOpenGroups(options: RequestOptions): Promise<void> {
+    try {
+      await this.#groups.checked(options);
+    } catch (error) {
+      if (!isMisfit(error)) throw error;
+      this.stop(error);
+      throw (await this.closed) ?? error;
+    }
   }
 
   /** Lists the groups known to this member. */
@@ -438,12 +462,23 @@ export class Member implements TypedGroupHost {
   /**
    * With the `cluster` option, resolves when the groups have caught up and the cluster can survive
    * the loss of a replica. Call it after opening all groups, before reporting readiness. It has no
-   * timeout by default. Without `cluster`, it resolves once this member has joined.
-   * @throws QuorateError `timeout`, `aborted`, `closing`, `removed-member`
+   * timeout by default. The member keeps the data of the groups that are not open. Without `cluster`,
+   * it resolves once this member has joined and replayed its log.
+   * @throws QuorateError `replica-diverged`, `wrong-machine`, `machine-too-old` or `machine-too-new` if
+   *   this code does not fit a group's data; `timeout`, `aborted`, `closing`, `removed-member`
    */
   async ready(options: RequestOptions = {}): Promise<void> {
     options = readOptions(options, requestOptionNames);
-    await (this.manager?.ready(options) ?? this.joined);
+    try {
+      await (this.manager?.ready(options) ?? this.joined.then(() => this.#groups.checked(options)));
+    } catch (error) {
+      throw await this.#startError(error);
+    }
+  }
+
+  /** The process may exit on this error, so a member that its data has rejected cleans up first. */
+  async #startError(error: unknown): Promise<unknown> {
+    return isMisfit(this.#ended) ? this.closed : error;
   }
 
   /**

@@ -112,7 +112,8 @@ export interface MemberOptions {
    * Starts despite a corrupt log (`log-damaged`, `vote-damaged`), keeps the intact data and
    * recovers the rest from peers. Until then this member neither votes nor counts towards a quorum.
    * The others need a quorum without it, so a two-member cluster cannot be repaired. A group that
-   * has diverged (`replica-diverged`) is rebuilt in the same way. Default false.
+   * has diverged (`replica-diverged`) is rebuilt in the same way. A member that is alone instead
+   * accepts the state to which its code replays the log. Default false.
    */
   readonly repair?: boolean;
   /** The Raft tick interval. Default 50, which gives an election timeout of 1 to 2 s. */

@@ -329,7 +329,10 @@ cases<[Partial<ClusterRecord>, (fake: FakeMember) => unknown, Seal | undefined]>
       ...claiming(rig, before),
       settings: settingsOf({ leaveTimeoutMs: 500 }),
     });
+    const requested = { areChecked: true, areComplete: false, hasRequests: true };
+    vi.spyOn(manager.member.own, 'groups', 'get').mockReturnValue(requested);
     await manager.readiness.contacted();
+    await rig.until(() => manager.bucket!.isConfirmed);
     change(fake);
     await manager.leave();
     await fake.close();

@@ -216,6 +216,7 @@ export class Manager implements MemberManager {
   /** Call it once the member runs a store. */
   attach(store: ManagedStore): void {
     this.#store = store;
+    this.member.keepOmitted('all');
   }
 
   /** Ends a stage, unless the member has stopped or moved on during its work. Returns whether it did. */
@@ -254,6 +255,7 @@ export class Manager implements MemberManager {
       this.finish('leaving', 'left-alone');
       return prepareSeal({ ...this.#sealInit(deadlineMs), lacksBackup }, async () => before.sealed);
     }
+    if (this.#init.mustStay) member.keepOmitted('all');
     const id = this.#requestId();
     const departure = await depart({
       member,
@@ -351,6 +353,7 @@ export class Manager implements MemberManager {
       member,
       settings: this.#init.settings,
       keeper: bucket?.keeper,
+      kind: this.#init.mustStay ? 'machines' : 'store',
       // No uploader runs until the record has been read, so count from this coordinator's start.
       backupAgeMs: () => bucket?.archiver?.lagMs ?? member.nowMs() - sinceMs,
       backupFailure: () => (bucket?.archiver ?? bucket?.keeper)?.failure,

@@ -130,6 +130,17 @@ export class MemberBucket {
     return (this.#claim?.state ?? 'won') === 'won';
   }
 
+  /** Whether the member has yet to confirm its claim on a sealed backup. */
+  get claimsBackup(): boolean {
+    return !this.isConfirmed && this.#init.claimed!.before.state === 'sealed';
+  }
+
+  /** How long another replica has waited for the claim. */
+  get awaitedMs(): number {
+    const nowMs = this.#init.member.nowMs();
+    return nowMs - (this.#claim?.awaitedSinceMs ?? nowMs);
+  }
+
   /** Undefined unless this member uploads the backup. */
   get archiver(): Archiver | undefined {
     return this.#backup?.isRunning ? this.#backup.archiver : undefined;
@@ -235,7 +246,10 @@ export class MemberBucket {
 
   /** What another replica's request must wait for, if anything. */
   delayFor(request: CoordinatorRequest): { reason: string; barsEntry: boolean } | undefined {
-    if (!this.isConfirmed) return { reason: unconfirmed, barsEntry: true };
+    if (!this.isConfirmed) {
+      if (request.type === 'ask') this.#claim!.awaitedSinceMs ??= this.#init.member.nowMs();
+      return { reason: unconfirmed, barsEntry: true };
+    }
     const { firstBackup } = this;
     if (!firstBackup.isDue) return undefined;
     if (this.#init.mustStay) firstBackup.uploadFor(request);

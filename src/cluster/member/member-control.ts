@@ -9,6 +9,7 @@ import { callKinds } from '../../engine/call-kinds.ts';
 import type { RolesCommand } from '../../engine/cluster/roles.ts';
 import type { SystemState } from '../../engine/cluster/system-machine.ts';
 import type { Engine } from '../../engine/engine.ts';
+import type { Replica } from '../../engine/group/replica.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
 import { Archiver, type ArchiverInit } from '../../member/archive/archiver.ts';
 import type { Member } from '../../member/member.ts';
@@ -84,6 +85,19 @@ export class MemberControl {
 
   get hasOpenGroups(): boolean {
     return [...this.#engine.replicas()].length > 1;
+  }
+
+  /** Stores the groups that the application does not open: `all`, or those created from now on. */
+  keepOmitted(groups: 'all' | 'new'): void {
+    if (groups === 'all') this.#engine.passive.hostAll();
+    else this.#engine.passive.hostNew();
+    this.#member.wake();
+  }
+
+  /** Whether the proposals and reads of the application's groups have to wait. */
+  holdRequests(holds: boolean): void {
+    this.#engine.holdsRequests = holds;
+    this.#member.wake();
   }
 
   /** A standby never campaigns, so it goes on naming a leader that is gone. */
@@ -203,14 +217,19 @@ export class MemberControl {
     this.#systemReplica.isFrozen = true;
   }
 
-  /** Stops all writes, permanently. Returns whether the earlier ones are applied. */
+  /** Stops all writes, permanently. Returns whether the earlier ones are applied, and their hashes logged. */
   freezeWrites(): boolean {
     const replicas = [...this.#engine.replicas()];
     for (const replica of replicas) replica.isFrozen = true;
     if (replicas.some(({ appliedIndex, raft }) => appliedIndex < raft.core.log.lastIndex()))
       return false;
-    if (replicas.every(({ raft }) => raft.core.isOnlyVoter)) return true;
-    throw new Error('another member has become a voter');
+    if (!replicas.every(({ raft }) => raft.core.isOnlyVoter))
+      throw new Error('another member has become a voter');
+    const isLogged = ({ id, appliedIndex }: Replica) => this.#engine.hashes.log(id, appliedIndex);
+    if (!this.knows('release-0.7') || replicas.filter(isLogged).length === replicas.length)
+      return true;
+    this.#member.wake();
+    return false;
   }
 
   archiver(init: Omit<ArchiverInit, 'member' | 'logger'>): Archiver {

@@ -1,10 +1,15 @@
 /** What a member knows about its own replicas, for its reports to the coordinator. */
+import type { QuorateError } from '../../base/errors.ts';
+import type { Replica } from '../../engine/group/replica.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
 import { termEnds } from '../../member/backup/log-tail.ts';
 import type { Member } from '../../member/member.ts';
 import { NO_MEMBER } from '../../raft/entry.ts';
 import { isMajority } from '../../raft/quorum.ts';
 import type { Position } from '../messages.ts';
+import { busyMs } from '../pacer.ts';
+import type { OpenGroups } from '../startup/held-claim.ts';
+import { omittedError } from '../startup/start-errors.ts';
 
 const barrierMsMax = 2_000;
 /** Shorter than a client's timeout for one attempt, so that the response arrives in time. */
@@ -50,9 +55,9 @@ export class OwnState {
     this.#member = member;
   }
 
-  /** Whether this member replicates every group, and has caught up once since it started. */
+  /** Whether this member replicates every group, and has had its agreed state once since it started. */
   get isCaughtUp(): boolean {
-    if (!this.#replicatesAll()) return false;
+    if (!this.#replicatesAll() || this.#member.engine.holdsRequests) return false;
     if (!this.hasCaughtUp && !this.#isCatchingUp) void this.#catchUp();
     return this.hasCaughtUp;
   }
@@ -62,6 +67,31 @@ export class OwnState {
    */
   get isFaulty(): boolean {
     return this.#member.engine.quarantines.length > 0 || this.isLogFull;
+  }
+
+  /** Why this member's code cannot run the cluster's groups, if that is known. */
+  get rejection(): QuorateError | undefined {
+    const { engine } = this.#member;
+    for (const { id, name } of engine.system.state.groups) {
+      const diverged = engine.replica(id)?.diverged;
+      if (diverged !== undefined) return diverged;
+      const cause = engine.passive.failure(id);
+      if (cause?.code === 'snapshot-damaged') return omittedError(name, cause);
+    }
+    return undefined;
+  }
+
+  /** What a sole voter knows of its groups without a read barrier. */
+  get groups(): OpenGroups {
+    const { engine } = this.#member;
+    const open = [...engine.replicas()].filter(({ id }) => id !== SYSTEM_GROUP);
+    const isChecked = ({ id, role, appliedTerm, appliedIndex, raft }: Replica): boolean =>
+      role === 'leader' && appliedTerm === raft.core.term && engine.hashes.prove(id, appliedIndex);
+    return {
+      areChecked: !engine.isOpening && open.every(isChecked),
+      areComplete: open.length === engine.system.state.groups.length,
+      hasRequests: open.some(({ hasQueued }) => hasQueued),
+    };
   }
 
   get isLogFull(): boolean {
@@ -110,6 +140,15 @@ export class OwnState {
     try {
       await readBarrier(member, SYSTEM_GROUP);
       await Promise.all([...member.engine.replicas()].map(({ id }) => readBarrier(member, id)));
+      const { engine } = member;
+      const applied = [...engine.replicas()].map(({ id, appliedIndex }) => ({ id, appliedIndex }));
+      const untilMs = member.nowMs() + barrierMsMax;
+      while (!applied.every(({ id, appliedIndex }) => engine.hashes.prove(id, appliedIndex))) {
+        if (member.isClosing || member.nowMs() >= untilMs)
+          throw new Error('its hashes have not been compared');
+        member.wake();
+        await new Promise<void>((resolve) => member.after(busyMs, resolve));
+      }
       this.hasCaughtUp = true;
     } catch (err) {
       member.logger.debug({ err }, 'this member has not caught up yet');

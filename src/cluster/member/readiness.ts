@@ -9,6 +9,7 @@ import { busyMs, calmMs } from '../pacer.ts';
 import type { Lifecycle } from '../replica/lifecycle.ts';
 import { messageOf, Notices } from '../replica/notices.ts';
 import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
+import { mayConfirm } from '../startup/held-claim.ts';
 import type { MemberBucket } from './member-bucket.ts';
 import type { MemberControl } from './member-control.ts';
 
@@ -39,16 +40,41 @@ export class Readiness {
     return this.#until({}, async () => this.#lag());
   }
 
-  /** Starts a member without a store, once a leader has confirmed that it belongs to the cluster. */
+  /**
+   * Starts a member without a store, once a leader has confirmed that it belongs to the cluster. A claim
+   * on a backup is confirmed later: see held-claim.ts.
+   */
   async contacted(options: RequestOptions = {}): Promise<void> {
-    const { member, consult, confirmClaim, finish } = this.#init;
+    const { member, bucket, consult, confirmClaim, finish } = this.#init;
+    const isHeld = () => bucket?.claimsBackup === true && member.system.groups.length > 0;
     await this.#until(options, async () => {
       await consult({ type: 'status' });
       if (!member.system.members.some(({ id }) => id === member.id)) return 'it has not caught up';
+      if (bucket?.claimsBackup && !member.isSystemCurrent) return 'it has not caught up';
+      if (!isHeld()) await confirmClaim();
+      return undefined;
+    });
+    member.keepOmitted('new');
+    if (!isHeld()) return finish('catching-up', 'contacted');
+    member.holdRequests(true);
+    // Stopping has no effect on a member that has stopped, which is the usual cause.
+    this.#confirmHeld().catch((cause: unknown) =>
+      member.stop(new QuorateError('member-failed', messageOf(cause), { cause })),
+    );
+  }
+
+  async #confirmHeld(): Promise<void> {
+    const { member, bucket, confirmClaim, finish } = this.#init;
+    const sinceMs = member.nowMs();
+    await this.#until({}, async () => {
+      const times = { heldMs: member.nowMs() - sinceMs, awaitedMs: bucket!.awaitedMs };
+      if (bucket!.claimsBackup && !mayConfirm({ ...member.own.groups, ...times }))
+        return 'it has not opened and checked its groups; call ready() after opening them';
       await confirmClaim();
       return undefined;
     });
     finish('catching-up', 'contacted');
+    member.holdRequests(false);
   }
 
   /** Takes a store's member through its remaining stages, until it serves or leaves. */
@@ -72,9 +98,18 @@ export class Readiness {
   }
 
   /** Waits for the same conditions on behalf of the application, without changing the phase. */
-  ready(options: RequestOptions): Promise<void> {
+  async ready(options: RequestOptions): Promise<void> {
+    const { member } = this.#init;
     const id = this.#init.requestId();
-    return this.#until(options, async () => (await this.#settle(id)) ?? this.#backUp());
+    if (!member.stopped.aborted) member.keepOmitted('all');
+    await this.#until(options, async () => {
+      const { rejection, hasCaughtUp } = member.own;
+      if (rejection === undefined) return (await this.#settle(id)) ?? this.#backUp();
+      if (hasCaughtUp) return undefined;
+      member.stop(rejection);
+      return rejection.message;
+    });
+    if (member.own.rejection !== undefined) throw member.own.rejection;
   }
 
   #lag(): Obstacle {

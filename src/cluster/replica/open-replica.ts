@@ -15,12 +15,14 @@ import { type ClusterMemberOptions, clusterSettings } from '../options.ts';
 import { BucketAccess } from '../record/bucket-access.ts';
 import { RecordRepository } from '../record/record.ts';
 import { RecordGuard } from '../record/record-guard.ts';
+import { checkKind, kindOfDirectory } from '../startup/kind-check.ts';
+import { undoRejectedStart } from '../startup/rejected-start.ts';
 import { isAuthenticated } from './addresses.ts';
 import type { Access } from './cluster-connection.ts';
 import { ReplicaDirectory, type SetAside } from './directory.ts';
 import { KnownHistory } from './history.ts';
 import { Lifecycle } from './lifecycle.ts';
-import { ClusterReplica, type ReplicaInit } from './replica.ts';
+import { ClusterReplica, type ManagedMember, type ReplicaInit } from './replica.ts';
 
 /** The platform interfaces of a member, plus those that only a self-managing replica needs. */
 export interface ClusterPorts extends Ports {
@@ -33,12 +35,22 @@ export interface ClusterPorts extends Ports {
   ): Promise<OpenedBucket>;
 }
 
+type ReplicaParts = Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history' | 'life'>;
+
 /** @throws QuorateError `invalid-config`, `insecure-listener`, `directory-locked`, a bucket's errors */
 export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
-  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history' | 'life'>,
+  parts: ReplicaParts,
 ): Promise<ClusterReplica> {
+  return new ClusterReplica(await replicaInit(ports, options, parts));
+}
+
+async function replicaInit(
+  ports: ClusterPorts,
+  options: ClusterMemberOptions,
+  parts: ReplicaParts,
+): Promise<ReplicaInit> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
   const problem = guessableSecret(options.secret) ?? linkSecurityProblems(options)[0];
   if (problem !== undefined) throw new QuorateError('invalid-config', problem);
@@ -51,16 +63,7 @@ export async function openReplica(
   const records =
     bucket &&
     new RecordRepository(bucket, await openGuard(bucket.opened, directory, { ...options, logger }));
-  return new ClusterReplica({
-    ...parts,
-    ports,
-    logger,
-    options,
-    settings,
-    access,
-    directory,
-    records,
-  });
+  return { ...parts, ports, logger, options, settings, access, directory, records };
 }
 
 /** Closes the directory if it fails. */
@@ -143,14 +146,18 @@ export async function openManagedMember(
   const unlisten = whenFired([signal], (reason) => stop.fire(reason));
   let replica: ClusterReplica | undefined;
   try {
-    replica = await openReplica(ports, options, {
+    const init = await replicaInit(ports, options, {
       tuning,
       stop,
       onConnection: undefined,
       history: new KnownHistory(),
       life: new Lifecycle(),
     });
-    const member = await contactedMember(replica, stop);
+    replica = new ClusterReplica(init);
+    checkKind('machines', await kindOfDirectory(ports.disk));
+    const managed = await contactedMember(replica, stop);
+    const { member } = managed;
+    member.addCleanup(() => undoRejectedStart(init, managed));
     const opened = replica;
     member.addCleanup(() => opened.close(), { isLast: true });
     await replica.releaseConnection();
@@ -164,12 +171,16 @@ export async function openManagedMember(
   }
 }
 
-async function contactedMember(replica: ClusterReplica, stop: CancelController): Promise<Member> {
+async function contactedMember(
+  replica: ClusterReplica,
+  stop: CancelController,
+): Promise<ManagedMember> {
   for (;;) {
-    const { member, manager } = await replica.nextMember();
+    const managed = await replica.nextMember();
+    const { member, manager } = managed;
     try {
       await manager.readiness.contacted({ signal: stop });
-      return member;
+      return managed;
     } catch (error) {
       await member.close();
       if (stop.aborted) throw stop.reason;

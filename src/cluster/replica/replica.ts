@@ -356,7 +356,7 @@ export class ClusterReplica {
     record: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
     if (!this.#admission.isProven) return this.#wait('no member has checked the bucket yet');
-    if (!this.#follower.hasServed) this.#admission.checkNoBucket(verdict);
+    if (!this.#follower.hasServed) this.#admission.checkVerdict(verdict);
     const storeId = record?.storeId;
     const { directory, settings, onConnection, life, stop } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
@@ -493,6 +493,7 @@ export class ClusterReplica {
 
   get #claimHost(): ClaimHost {
     const { ports, directory, records, settings, stop } = this.#init;
-    return { ports, directory: directory!, records: records!, keys: settings.keys, stop };
+    const { kind } = this.#admission;
+    return { ports, directory: directory!, records: records!, keys: settings.keys, stop, kind };
   }
 }

@@ -106,7 +106,7 @@ cases<[FakeMember['reports'], string | undefined]>(
   {
     'a group has not adopted it': [
       { 1: { confirmed: [0, 1] } },
-      'group h has not moved to its new voters; every replica must open it',
+      'group h has not moved to its new voters; every replica must open it or call ready()',
     ],
     'the system group has not': [{ 1: { confirmed: [1, 2] } }, changing],
     'a voter has not applied it': [{ 2: { revision: 0 } }, changing],

@@ -46,6 +46,7 @@ export interface CoordinatorHost {
   readonly settings: ClusterSettings;
   /** Undefined without a bucket. */
   readonly keeper: RecordKeeper | undefined;
+  readonly kind?: Verdict['kind'];
   backupAgeMs(): number;
   /** The last failure of an upload, if any. */
   backupFailure(): unknown;
@@ -177,6 +178,10 @@ export class Coordinator {
   answer(request: CoordinatorRequest): Verdict {
     const { member } = this.#host;
     if (request.type === 'withdraw') this.#applicants.withdraw(request.id);
+    if (request.type === 'withdraw' && request.member !== undefined) {
+      this.#watch.giveUpOn(request.member);
+      this.#host.wake();
+    }
     const applicant =
       request.type === 'apply' || request.type === 'ask'
         ? this.#applicants.see(request.id, member.nowMs())
@@ -201,6 +206,7 @@ export class Coordinator {
       pending: objection ?? (applicant && this.#pending(view, applicant.sinceMs)),
       released: released.map(({ id }) => id),
       storeBytes: this.#host.storeBytes?.(),
+      kind: this.#host.kind,
       mayStop: view.bucket === 'none' && isEnding(view),
     };
   }
@@ -217,7 +223,7 @@ export class Coordinator {
     if (reason === undefined) return this.#isActing && view.roles.voters ? changing : undefined;
     const behind = member.system.groups.find(({ id }) => !this.#proof.groups.has(id));
     if (reason !== changing || view.isSettled || behind === undefined) return reason;
-    return `group ${behind.name} has not moved to its new voters; every replica must open it`;
+    return `group ${behind.name} has not moved to its new voters; every replica must open it or call ready()`;
   }
 
   /**

@@ -68,6 +68,11 @@ export class MemberWatch {
     if (id !== member.id) await member.call(id, request, failAfterMs);
   }
 
+  /** Treats a member as long dead, unless it responds again. */
+  giveUpOn(id: MemberId): void {
+    this.#entry(id).respondedMs = Number.NEGATIVE_INFINITY;
+  }
+
   /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
   excuse(blockedMs: number): void {
     const nowMs = this.#init.member.nowMs();

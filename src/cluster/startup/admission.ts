@@ -11,6 +11,7 @@ import type { Verdict } from '../messages.ts';
 import type { ClusterRecord, Endpoint } from '../record/record.ts';
 import type { Finder, FinderInit } from '../replica/finder.ts';
 import { checkRollback, checkSameBucket, missingBucketError } from './bucket-check.ts';
+import { checkKind, type Kind, kindOfCluster } from './kind-check.ts';
 import { stopIfOlder } from './older-directory.ts';
 import { isTransient } from './start-errors.ts';
 import { checkTls, wasDropped } from './tls-check.ts';
@@ -74,6 +75,16 @@ export class Admission {
     const isOverdue = this.#isOverdue;
     this.#isOverdue = false;
     return isOverdue;
+  }
+
+  get kind(): Kind {
+    return this.#init.onConnection === undefined ? 'machines' : 'store';
+  }
+
+  /** @throws QuorateError `wrong-cluster` for a cluster of the other kind, or as {@link checkNoBucket} */
+  checkVerdict(verdict: Verdict): void {
+    checkKind(this.kind, kindOfCluster(verdict));
+    this.checkNoBucket(verdict);
   }
 
   /**

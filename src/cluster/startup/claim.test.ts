@@ -12,7 +12,7 @@ import { foundEmptyCluster, prepareBootstrap, prepareRestore } from './claim.ts'
 async function claiming(rig: Rig) {
   const { ports, records, stop } = rig;
   const directory = await ReplicaDirectory.open(ports);
-  const host = { ports, records, stop, directory, keys: [] };
+  const host = { ports, records, stop, directory, keys: [], kind: 'machines' as const };
   const restore = async (record: ClusterRecord) =>
     prepareRestore(host, record, { name: 'next', local: await directory.read() });
   return { host, directory, restore };

@@ -10,7 +10,7 @@ import { revisionsPerRestore } from '../../kv/restore-gap.ts';
 import { bumpRevision } from '../../kv/revision-bump.ts';
 import { placeAnchor } from '../../kv/store/clock-anchor.ts';
 import { reaches, readArchive } from '../../member/archive/read-archive.ts';
-import { inspectBackup } from '../../member/backup/backup-source.ts';
+import { inspectBackup, summaries } from '../../member/backup/backup-source.ts';
 import { restoreMemberOn } from '../../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../../member/backup/restored-member.ts';
 import type { Ports } from '../../ports/ports.ts';
@@ -20,6 +20,7 @@ import type { ClusterRecord, RecordRepository } from '../record/record.ts';
 import { withSalvageAdvice } from '../recovery/damaged-backup.ts';
 import type { LocalState, ReplicaDirectory } from '../replica/directory.ts';
 import { runRestore } from '../replica/notices.ts';
+import { checkKind, type Kind, kindOfBackup } from './kind-check.ts';
 
 export interface ClaimHost {
   readonly ports: Ports;
@@ -27,6 +28,7 @@ export interface ClaimHost {
   readonly records: RecordRepository;
   readonly keys: readonly string[];
   readonly stop: CancelSignal;
+  readonly kind: Kind;
 }
 
 /** Creates the only member of an empty cluster. Its address is registered when it opens. */
@@ -90,6 +92,7 @@ async function restoreSealed(
   const { ports, directory, records } = host;
   const { storeId, epoch, sealed } = record;
   const backup = await sealedBackup(host, record);
+  checkKind(host.kind, kindOfBackup((backup && summaries.get(backup.source)?.groups) ?? []));
   // Verify the backup before deleting the old files, which may be the last good copy.
   if (backup !== undefined && local.hasData)
     await inspectBackup(backup.source, ports.crypto.createSha256());

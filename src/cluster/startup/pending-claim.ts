@@ -67,6 +67,8 @@ export class PendingClaim {
    * confirms: a claimant that was replaced must not write to the winner's.
    */
   readonly archive: string;
+  /** When another replica first asked about the claim. */
+  awaitedSinceMs: number | undefined;
   readonly #init: PendingClaimInit;
   /** Writes of the claim must not overlap. Never rejects. */
   #writing: Promise<unknown> = Promise.resolve();

@@ -10,13 +10,21 @@ const findMsMax = 250;
 /** A holder that responds may still be unable to confirm, for example without access to the bucket. */
 const patienceMs = 10_000;
 
+interface WatchInit {
+  readonly ports: Ports;
+  readonly logger: Logger;
+  readonly access: Access;
+  /** Undefined for a replica of `openMember()`, whose peers may hold their claim until they are asked. */
+  readonly onConnection?: unknown;
+}
+
 export class SealedWatch {
-  readonly #init: { readonly ports: Ports; readonly logger: Logger; readonly access: Access };
+  readonly #init: WatchInit;
   readonly #saved: SavedWait;
   #epoch = { key: '', sinceMs: 0 };
   #claim = { key: 0, sinceMs: 0 };
 
-  constructor(init: { readonly ports: Ports; readonly logger: Logger; readonly access: Access }) {
+  constructor(init: WatchInit) {
     this.#init = init;
     this.#saved = new SavedWait(init.ports.disk, init.logger, 'start-hold');
   }
@@ -40,9 +48,17 @@ export class SealedWatch {
       return { isClaimLive: false, knownMs };
     if (this.#claim.key !== claim.clusterId) this.#claim = { key: claim.clusterId, sinceMs };
     if (sinceMs - this.#claim.sinceMs >= patienceMs) return { isClaimLive: false, knownMs };
-    const { client } = new ClusterConnection({ ...ports, logger }, access, claim.clusterId, [
-      claim,
-    ]);
-    return { isClaimLive: await client.findLive(findMsMax).finally(() => client.close()), knownMs };
+    const holder = new ClusterConnection({ ...ports, logger }, access, claim.clusterId, [claim]);
+    return { isClaimLive: await this.#reach(holder).finally(() => holder.client.close()), knownMs };
+  }
+
+  async #reach(holder: ClusterConnection): Promise<boolean> {
+    const { logger, onConnection } = this.#init;
+    const isLive = await holder.client.findLive(findMsMax);
+    if (!isLive || onConnection !== undefined) return isLive;
+    await holder
+      .request({ type: 'ask', id: 'claim' }, { timeoutMs: findMsMax })
+      .catch((err: unknown) => logger.debug({ err }, 'the holder of the claim did not respond'));
+    return true;
   }
 }

@@ -17,6 +17,11 @@ export function divergedError(dataDir: string, location: string): QuorateError {
   return new QuorateError('wrong-cluster', text, { details: { setting: 'dataDir' } });
 }
 
+export function omittedError(group: string, cause: QuorateError): QuorateError {
+  const text = `this program does not open group ${group}, whose state in this data directory is readable only with its machine: open the group, delete it with member.deleteGroup() before ready(), or start this replica on an empty directory`;
+  return new QuorateError('wrong-machine', text, { cause, details: { group } });
+}
+
 /** Errors that another attempt can get past. */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof QuorateError)) return false;

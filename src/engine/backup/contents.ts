@@ -7,7 +7,6 @@ import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { StorePair } from '../../ports/store.ts';
 import { type Entry, emptyBytes } from '../../raft/entry.ts';
-import { unwrap } from '../group/envelope.ts';
 
 /** Roughly this many bytes are buffered before they are written as a frame. */
 export const gatherBytes = 128 * 2 ** 10;
@@ -66,8 +65,8 @@ export function pairFields(): Fields<StorePair> {
 }
 
 /**
- * Parses entries for a new cluster. The old cluster's configuration changes and hash checks no
- * longer apply, so they become empty entries.
+ * Parses entries for a new cluster. The old cluster's configuration changes no longer apply, so they
+ * become empty entries. Its hash checks stay, because they show whether the replay is right.
  */
 export function entryFields(base: number): Fields<Entry> {
   let index = base;
@@ -76,7 +75,6 @@ export function entryFields(base: number): Fields<Entry> {
     const term = reader.number();
     const data = reader.bytes().slice();
     index++;
-    const isOld = isConfiguration || (data.length > 0 && unwrap(data).kind === 'hash-check');
-    return { type: 'normal', term, index, data: isOld ? emptyBytes : data };
+    return { type: 'normal', term, index, data: isConfiguration ? emptyBytes : data };
   });
 }

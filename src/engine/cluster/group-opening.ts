@@ -4,10 +4,11 @@ import { QuorateError } from '../../base/errors.ts';
 import { NO_MEMBER, type Position } from '../../raft/entry.ts';
 import { Raft } from '../../raft/raft.ts';
 import type { Context } from '../context.ts';
-import { asCoded, deletedError } from '../errors.ts';
+import { asCoded, deletedError, wrongKindError } from '../errors.ts';
 import type { OpenGroup } from '../event.ts';
 import type { Machine, Outcome } from '../group/machine.ts';
 import { beginAtOrigin } from '../group/origin.ts';
+import { passiveMachine } from '../group/passive-machine.ts';
 import { Replica } from '../group/replica.ts';
 import { GroupState } from '../group/state.ts';
 import type { HashChecks } from '../guards/hash-checks.ts';
@@ -36,7 +37,11 @@ export interface OpeningParts {
   readonly hashes: HashChecks;
   readonly elections: FirstElections;
   readonly majority: Majority;
+  /** Removes a group's passive replica, if any. False if that takes longer. */
+  retirePassive(group: GroupId): boolean;
 }
+
+type Loaded = (error: QuorateError | null) => void;
 
 /** The time that a normal election may take. */
 const USUAL_WAIT_MS = 4000;
@@ -50,6 +55,8 @@ export class GroupOpening {
   readonly #waiting = new Map<Ticket, string>();
   /** The names of the groups being created. Each will need room in the log. */
   readonly #creating = new Set<string>();
+  /** The groups that the application is opening, and that have no replica meanwhile. */
+  readonly #loading = new Set<GroupId>();
   #notice: WaitingNotice | undefined;
 
   constructor(context: Context, parts: OpeningParts) {
@@ -60,6 +67,11 @@ export class GroupOpening {
   /** Whether any request is waiting for a quorum. If so, this class logs the wait. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0;
+  }
+
+  /** Whether the application is opening this group, or any group if none is given. */
+  isLoading(group?: GroupId): boolean {
+    return group === undefined ? this.#loading.size > 0 : this.#loading.has(group);
   }
 
   /** Finds or creates the group, and starts its local replica. */
@@ -87,7 +99,7 @@ export class GroupOpening {
     const known = this.#parts.system.groupNamed(name);
     if (known !== undefined) return this.#enter(known, request);
     const reserved = this.#creating.size - Number(this.#creating.has(name));
-    const error = this.#context.log.checkRoom(undefined, reserved);
+    const error = this.#wrongKind(request) ?? this.#context.log.checkRoom(undefined, reserved);
     if (error !== undefined) {
       this.#waiting.delete(ticket);
       return this.#context.answer(ticket, { ok: false, error });
@@ -102,6 +114,13 @@ export class GroupOpening {
       else this.#retryOrFail(request, outcome);
     };
     this.#context.propose(encodeSystemCommand(command), done, deadlineMs);
+  }
+
+  /** A store's group is the first of its cluster, so other groups show that this is another one. */
+  #wrongKind({ machine }: OpenGroup): QuorateError | undefined {
+    const isStore = this.#context.isManaged && machine.facts?.().kind === 'kv';
+    if (!isStore || this.#parts.system.state.groups.length === 0) return undefined;
+    return wrongKindError('machines');
   }
 
   /** Retries failed requests, and logs if they are still waiting. */
@@ -138,8 +157,13 @@ export class GroupOpening {
   }
 
   #enter(record: GroupRecord, request: OpenGroup): void {
+    if (!this.#parts.retirePassive(record.id)) {
+      this.#waiting.set(request.ticket, request.name);
+      this.#again.push(request);
+      return;
+    }
     this.#waiting.delete(request.ticket);
-    const { repair, replicas } = this.#context;
+    const { repair, replicas, answer } = this.#context;
     const { quarantine } = this.#parts;
     const { id: group } = record;
     const { kept } = request.machine;
@@ -147,8 +171,17 @@ export class GroupOpening {
     // interrupted, and nothing can be lost.
     const mayBegin = repair || (kept !== undefined && kept.mark() === undefined);
     const isDue = mayBegin && quarantine.index(group) !== undefined && !replicas.has(group);
-    if (isDue && !this.#isAlone) this.#startOver(record, request);
-    else this.#load(record, request);
+    this.#loading.add(group);
+    const loaded: Loaded = (error) => {
+      this.#loading.delete(group);
+      answer(request.ticket, error === null ? { ok: true, value: group } : { ok: false, error });
+    };
+    if (isDue && !this.#isAlone) this.#startOver(record, request.machine, loaded);
+    else this.#load(record, request.machine, loaded);
+  }
+
+  loadPassive(record: GroupRecord, then: Loaded): void {
+    this.#load(record, passiveMachine, then);
   }
 
   /** A single member has no peer to fetch state from. */
@@ -157,16 +190,15 @@ export class GroupOpening {
   }
 
   /** Resets the group, so that its log and state are fetched from the other members. */
-  #startOver(record: GroupRecord, request: OpenGroup): void {
-    const { log, answer } = this.#context;
+  #startOver(record: GroupRecord, machine: Machine, loaded: Loaded): void {
+    const { log } = this.#context;
     const { snapshots, quarantine } = this.#parts;
     const { id: group } = record;
-    const { ticket, machine } = request;
     const removeFiles = (then: (error: QuorateError | null) => void): void =>
       snapshots.removeFiles(group, then);
     quarantine.startOver({ log, group, machine }, removeFiles, (error) => {
-      if (error === null) this.#load(record, request);
-      else answer(ticket, { ok: false, error });
+      if (error === null) this.#load(record, machine, loaded);
+      else loaded(error);
     });
   }
 
@@ -176,24 +208,23 @@ export class GroupOpening {
     return isLost && kept !== undefined && !this.#isAlone;
   }
 
-  #load(record: GroupRecord, request: OpenGroup): void {
+  #load(record: GroupRecord, machine: Machine, loaded: Loaded): void {
     const { id, voters, restored } = record;
-    const { ticket, machine } = request;
-    const { self, log, replicas, answer } = this.#context;
+    const { self, log, replicas } = this.#context;
     const { system, snapshots, quarantine } = this.#parts;
     if (replicas.has(id)) {
       const error = new QuorateError('group-open', `group ${id} is already open on this member`);
-      return answer(ticket, { ok: false, error });
+      return loaded(error);
     }
     const noRoom = log.checkRoom(id);
-    if (noRoom !== undefined) return answer(ticket, { ok: false, error: noRoom });
+    if (noRoom !== undefined) return loaded(noRoom);
     const group = log.openGroup(id);
     if (restored !== undefined) {
       // A restored group must have its state in the log or a snapshot here, or it would restart
       // empty.
       const isEmpty = group.lastIndex() === 0 && !snapshots.has(id);
       if (voters.includes(self) && isEmpty && !quarantine.isRepairing(id))
-        return answer(ticket, { ok: false, error: unfinishedError(id) });
+        return loaded(unfinishedError(id));
     } else if (voters.includes(self) || group.lastIndex() > 0) {
       // Besides initial voters, this covers a later member that replicated the log from its first
       // entry.
@@ -202,17 +233,13 @@ export class GroupOpening {
     const target = { machine, state: new GroupState() };
     snapshots.load(group, target, (applied) => {
       if (applied instanceof QuorateError) {
-        if (!this.#hasLostState(machine, applied)) {
-          return answer(ticket, { ok: false, error: applied });
-        }
+        if (!this.#hasLostState(machine, applied)) return loaded(applied);
         quarantine.add(id, group.lastIndex());
-        return this.#startOver(record, request);
+        return this.#startOver(record, machine, loaded);
       }
-      if (system.isRemovedGroup(id)) {
-        return answer(ticket, { ok: false, error: deletedError(id) });
-      }
+      if (system.isRemovedGroup(id)) return loaded(deletedError(id));
       this.start(id, target, applied);
-      answer(ticket, { ok: true, value: id });
+      loaded(null);
     });
   }
 

@@ -8,6 +8,7 @@
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
+import type { Abstentions } from '../guards/abstentions.ts';
 import { type GroupId, SYSTEM_GROUP } from '../ids.ts';
 
 /** The maximum number of groups transferred in one round. */
@@ -15,10 +16,12 @@ const HAND_OVERS_MAX = 4;
 
 export class LeaderBalancer {
   readonly #context: Context;
+  readonly #abstentions: Abstentions;
   /** When the last round ran. */
   #atMs: number;
 
-  constructor(context: Context) {
+  constructor(context: Context, abstentions: Abstentions) {
+    this.#abstentions = abstentions;
     this.#context = context;
     this.#atMs = context.nowMs;
   }
@@ -28,27 +31,27 @@ export class LeaderBalancer {
     const { nowMs, settings } = this.#context;
     if (nowMs - this.#atMs < settings.spreadLeadersMs) return;
     this.#atMs = nowMs;
-    const groups = spreadLeaders(this.#context);
+    const groups = spreadLeaders(this.#context, this.#abstentions);
     if (groups.length > 0)
       this.#context.logLine('debug', { groups }, 'rebalancing group leadership');
   }
 }
 
 /** Starts leadership transfers, and returns the affected groups. */
-function spreadLeaders({ self, replicas }: Context): readonly GroupId[] {
+function spreadLeaders({ self, replicas }: Context, abstentions: Abstentions): readonly GroupId[] {
   const leads = new Map<MemberId, number>();
   const own: Replica[] = [];
   for (const replica of replicas.values()) {
     const { id, leader, role } = replica;
     if (id === SYSTEM_GROUP || leader === NO_MEMBER) continue;
     leads.set(leader, (leads.get(leader) ?? 0) + 1);
-    if (role === 'leader') own.push(replica);
+    if (role === 'leader' && !replica.isPassive) own.push(replica);
   }
   const given: GroupId[] = [];
   for (const replica of own) {
     if (given.length >= HAND_OVERS_MAX) break;
     const target = poorest(replica, self, leads);
-    if (target === undefined) continue;
+    if (target === undefined || abstentions.has(target, replica.id)) continue;
     replica.step({ type: 'transfer-leadership', target });
     leads.set(self, leads.get(self)! - 1);
     leads.set(target, (leads.get(target) ?? 0) + 1);

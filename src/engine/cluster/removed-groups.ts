@@ -68,7 +68,7 @@ export class RemovedGroups {
 
   #remove(group: GroupId, replica: Replica | undefined): void {
     const { snapshots, quarantine } = this.#keepers;
-    if (replica !== undefined) this.#forget(replica);
+    if (replica !== undefined) this.forget(replica);
     this.#context.log.removeGroup(group);
     snapshots.remove(group, replica, () => {
       quarantine.remove(group);
@@ -77,7 +77,7 @@ export class RemovedGroups {
   }
 
   /** Detaches the replica from all components, and fails its pending requests. */
-  #forget(replica: Replica): void {
+  forget(replica: Replica): void {
     const { id: group } = replica;
     const { appends, lost, hashes, transfers } = this.#keepers;
     const error = deletedError(group);

@@ -13,6 +13,7 @@ import type { MemberId } from '../../raft/entry.ts';
 import { featureMissing } from '../group/feature-names.ts';
 import type { CommandContext, Machine, MachineRestore, Outcome } from '../group/machine.ts';
 import type { GroupId } from '../ids.ts';
+import { type CommandNews, type GroupCommands, withNews } from './command-names.ts';
 import {
   checkRevision,
   checkUnpaired,
@@ -46,6 +47,8 @@ export interface GroupRecord {
    * their own snapshot or log. A voter that has neither must not start the group empty.
    */
   readonly restored?: string;
+  /** Absent until a member has opened it with a typed machine. */
+  readonly commands?: GroupCommands;
 }
 
 export type SystemCommand =
@@ -80,7 +83,13 @@ export type SystemCommand =
   | { readonly type: 'retract-learner'; readonly address: string }
   | { readonly type: 'promote-member'; readonly id: MemberId }
   | { readonly type: 'add-group'; readonly name: string; readonly voters: readonly MemberId[] }
-  | ({ readonly type: 'restore-group' } & Required<Omit<GroupRecord, 'id'>>)
+  | ({ readonly type: 'restore-group' } & Required<Omit<GroupRecord, 'id' | 'commands'>>)
+  /** Needs release 0.7. */
+  | {
+      readonly type: 'offer-commands';
+      readonly id: MemberId;
+      readonly news: readonly CommandNews[];
+    }
   | { readonly type: 'remove-group'; readonly id: GroupId }
   /**
    * Removes all other members. `groups` are those that this one has data for. See lost-majority.ts.
@@ -184,6 +193,8 @@ export class SystemMachine implements Machine {
         return this.#restoreGroup(command);
       case 'remove-group':
         return this.#removeGroup(command.id);
+      case 'offer-commands':
+        return this.#offerCommands(command);
       case 'stand-alone':
         return this.#standAlone(command);
       case 'assign-voters':
@@ -307,6 +318,19 @@ export class SystemMachine implements Machine {
     };
     this.#indexGroups();
     return self;
+  }
+
+  #offerCommands({ id: member, news }: SystemCommand & { type: 'offer-commands' }): void {
+    const byGroup = new Map(news.map((each) => [each.group, each]));
+    const members = this.#state.members.map(({ id }) => id);
+    const groups = this.#state.groups.map((group) => {
+      const found = byGroup.get(group.id);
+      if (found === undefined) return group;
+      const changed = { ...group, commands: withNews(group.commands, found, { member, members }) };
+      this.#groupsByName.set(group.name, changed);
+      return changed;
+    });
+    this.#state = { ...this.#state, groups };
   }
 
   #indexGroups(): void {

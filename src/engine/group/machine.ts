@@ -103,6 +103,14 @@ export interface PartFacts {
   readonly kind: string;
 }
 
+/** @internal The hash of one field of a machine's state. */
+export interface FieldHash {
+  readonly name: string;
+  readonly hash: number;
+  /** Whether the field has the value that it starts with. */
+  readonly isInitial: boolean;
+}
+
 /** The state machine metadata stored in a backup. */
 export interface MachineFacts {
   /** The snapshot format: `typed`, `kv`, or a name chosen by the application. */
@@ -150,6 +158,8 @@ export interface Machine {
    * @param features the features active at the comparison; a new hash algorithm needs a feature
    */
   hash?(features?: Features): number;
+  /** @internal Hashes that stay valid across releases, so that they can be logged and compared on replay. */
+  fieldHashes?(): readonly FieldHash[];
   /**
    * Describes the snapshot format for backups. The default kind, `custom`, can be restored into any
    * other `custom` machine.

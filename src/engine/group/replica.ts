@@ -16,6 +16,7 @@ import type { GroupId, Ticket } from '../ids.ts';
 import { lowSpaceBytes } from '../log/settings.ts';
 import type { ReplicaLimits } from '../settings.ts';
 import type { Machine, Position } from './machine.ts';
+import { passiveMachine } from './passive-machine.ts';
 import { type Answer, Proposals } from './proposals.ts';
 import { Reads } from './reads.ts';
 import type { AwaitApplied, Propose, Read } from './request.ts';
@@ -46,6 +47,13 @@ export class Replica {
   isFrozen = false;
   /** The machine is installing a snapshot, so its state is incomplete. */
   isInstalling = false;
+  /** The last command that was applied here, rather than loaded with a state; 0 if there is none. */
+  commandIndex = 0;
+  /**
+   * The end of the log when the replica started, if its replay is compared with logged hashes. It is 0
+   * once a state is saved, because a restart could no longer undo the replay.
+   */
+  replayEnd = 0;
   /** Whether it applied several entries in the last tick. Work that nobody waits for then pauses. */
   isBusy = false;
   #appliedAtTick = 0;
@@ -113,7 +121,18 @@ export class Replica {
     return this.#bytesSinceSnapshot;
   }
 
+  /** Whether its state must not be read or saved yet, because a hash further on in the log may reject it. */
+  get isReplaying(): boolean {
+    return this.#appliedIndex < this.replayEnd && this.#appliedIndex < this.raft.core.log.committed;
+  }
+
+  /** Whether it only stores the log of a group that the application has not opened. */
+  get isPassive(): boolean {
+    return this.machine === passiveMachine;
+  }
+
   snapshotBegun(): void {
+    this.replayEnd = 0;
     this.#bytesSinceSnapshot = 0;
   }
 
@@ -159,8 +178,12 @@ export class Replica {
     this.#busy.add(this);
     const applied = this.#appliedIndex;
     // The state is unreadable during a snapshot install, so wait for the new state.
-    const index = this.isInstalling ? Math.max(wanted, applied + 1) : wanted;
-    this.reads.waitFor(ticket, deadlineMs, { index, applied });
+    const installed = this.isInstalling ? applied + 1 : 0;
+    const replayed = this.isReplaying ? Math.min(this.replayEnd, this.raft.core.log.committed) : 0;
+    this.reads.waitFor(ticket, deadlineMs, {
+      index: Math.max(wanted, installed, replayed),
+      applied,
+    });
   }
 
   cancel(ticket: Ticket): void {
@@ -256,6 +279,8 @@ export class Replica {
     this.#appliedIndex = applied.index;
     this.#appliedTerm = applied.term;
     this.#bytesSinceSnapshot = 0;
+    this.commandIndex = 0;
+    this.replayEnd = 0;
     this.proposals.skipped(applied.term);
     this.reads.advance(applied.index);
   }

@@ -1,13 +1,16 @@
 /**
- * Detects replica divergence caused by a nondeterministic machine or faulty memory, before clients
- * read inconsistent results.
+ * Detects replicas that diverge because of changed code, a nondeterministic machine or faulty memory.
  *
  * The leader of an active group periodically proposes a `hash-check` entry. Each replica hashes its
- * state at that index and reports to the leader. The majority's hash wins; if all have responded
- * without a majority, the leader's does. A replica with another hash is quarantined: it logs an
- * error, rejects the group's requests with `replica-diverged` and does not lead. Its log is still
- * valid, so it keeps voting and storing entries. Quarantine survives restarts (quarantine.ts) until
- * a start with `repair` fetches the state from peers.
+ * state at that index and reports to the leader, which decides the agreed hash (hash-vote.ts). A
+ * replica with another one is quarantined: it logs an error, rejects the group's requests with
+ * `replica-diverged` and does not lead. Its log is still valid, so it keeps voting and storing
+ * entries. Quarantine survives restarts (quarantine.ts) until a start with `repair` fetches the state
+ * from peers.
+ *
+ * A typed machine's agreed hashes are then logged, so every later replay is compared with them, even if
+ * no replica of the earlier code is left. A member that finds a difference in its own log, before it
+ * has saved anything, stops instead: its directory is intact, and works again with the right code.
  *
  * An inconclusive check (a member offline, a leader change) is covered by the next. Idle groups do
  * not change and are not checked.
@@ -15,193 +18,332 @@
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasRelease } from '../../base/features.ts';
 import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
-import { majority } from '../../raft/quorum.ts';
-import { callKinds } from '../call-kinds.ts';
+import { callKinds, encodeForward } from '../call-kinds.ts';
+import type { SystemMachine } from '../cluster/system-machine.ts';
 import type { Context } from '../context.ts';
-import { noGuards, wrap } from '../group/envelope.ts';
+import { type Envelope, noGuards, wrap } from '../group/envelope.ts';
+import type { FieldHash } from '../group/machine.ts';
 import type { Replica } from '../group/replica.ts';
 import { handOver } from '../group/transfers.ts';
 import type { GroupId } from '../ids.ts';
 import type { CallResult } from '../peers/calls.ts';
+import type { Abstentions } from './abstentions.ts';
+import { checksMax, HashTally, type HashVerdict } from './hash-tally.ts';
+import { decodeHashes, differingField, encodeHashes, type LoggedHashes } from './logged-hashes.ts';
 import type { Quarantine } from './quarantine.ts';
 
-/** The number of checks retained per group. Older ones are dropped undecided. */
-const checksMax = 4;
+/** A typed machine's commands get their hash this many times sooner than `hashCheckMs`. */
+const loggingSpeedup = 10;
+/** How soon a replica that waits for a check asks for another. */
+const askAgainMs = 250;
+/** The response to a report that matches. Earlier releases send nothing, as they do if undecided. */
+const agreedBytes = Uint8Array.of(1);
 
-type RespondToCall = (result: CallResult) => void;
-
-/** The reports for one check, collected by the leader. */
-interface Check {
-  readonly hashes: Map<MemberId, number>;
-  readonly waiting: Map<MemberId, RespondToCall>;
-}
-
-/** A group's checks, by index, and when the last one was proposed. */
 interface Checked {
-  readonly checks: Map<number, Check>;
   readonly replica: Replica;
-  /** The applied index when the last check was proposed. */
+  readonly tally: HashTally;
+  /** This replica's hashes at the latest checks, by index. */
+  readonly own: Map<number, readonly FieldHash[]>;
+  /** The index and time of the latest periodic check. */
   index: number;
   atMs: number;
+  /** The latest check that this replica has proposed, by the command and the term that it saw. */
+  asked: { readonly commandIndex: number; readonly term: number; readonly atMs: number };
+  /** When this leader noticed a command that no check covers. */
+  uncoveredMs: number | undefined;
+  /** The latest index whose agreed hashes are in the log. */
+  loggedUpTo: number;
+  /** The latest index at which this replica had the agreed hash. */
+  provenUpTo: number;
+  reportsInFlight: number;
+  /** Whether `repair` has accepted a replay that differs. */
+  isExcused: boolean;
+}
+
+interface Parts {
+  readonly quarantine: Quarantine;
+  readonly abstentions: Abstentions;
+  readonly system: SystemMachine;
 }
 
 export class HashChecks {
   readonly #context: Context;
-  readonly #quarantine: Quarantine;
+  readonly #parts: Parts;
   readonly #groups = new Map<GroupId, Checked>();
   readonly #slab = new ByteSlab();
   readonly #quarantined = new Set<Replica>();
 
-  constructor(context: Context, quarantine: Quarantine) {
+  constructor(context: Context, parts: Parts) {
     this.#context = context;
-    this.#quarantine = quarantine;
+    this.#parts = parts;
   }
 
   removed(replica: Replica): void {
     this.#groups.delete(replica.id);
     this.#quarantined.delete(replica);
+    this.#parts.abstentions.update(replica);
   }
 
   started(replica: Replica): void {
-    const found = this.#quarantine.index(replica.id);
-    const isWrong = found !== undefined && !this.#quarantine.isRepairing(replica.id);
+    const { quarantine, abstentions } = this.#parts;
+    const { appliedIndex: index, id, machine, isPassive } = replica;
+    const found = quarantine.index(id);
+    const isWrong = found !== undefined && !quarantine.isRepairing(id) && !isPassive;
     if (isWrong) this.#setApart(replica, found);
-    if (replica.machine.hash === undefined) return;
-    const { appliedIndex: index, id } = replica;
-    this.#groups.set(id, { checks: new Map(), replica, index, atMs: 0 });
+    abstentions.update(replica);
+    if (machine.hash === undefined && !isPassive) return;
+    if (machine.fieldHashes !== undefined) replica.replayEnd = replica.raft.core.log.lastIndex();
+    const tally = new HashTally(
+      () => replica.configuration.voters,
+      (member) => abstentions.has(member, id),
+    );
+    this.#groups.set(id, {
+      replica,
+      tally,
+      own: new Map(),
+      index,
+      atMs: 0,
+      asked: { commandIndex: 0, term: 0, atMs: Number.NEGATIVE_INFINITY },
+      uncoveredMs: undefined,
+      loggedUpTo: 0,
+      provenUpTo: 0,
+      reportsInFlight: 0,
+      isExcused: false,
+    });
   }
 
   /** Proposes the checks that are due. */
   tick(): void {
-    const { nowMs } = this.#context;
-    const { hashCheckEntries, hashCheckMs } = this.#context.settings;
+    this.#parts.abstentions.tick();
     for (const group of this.#groups.values()) {
       // Start the interval now, so that thousands of newly opened groups are not checked at once.
-      if (group.atMs === 0) group.atMs = nowMs;
-      const { replica, index, atMs } = group;
-      if (replica.role !== 'leader' || replica.appliedIndex === index) continue;
-      const due = replica.appliedIndex - index >= hashCheckEntries || nowMs - atMs >= hashCheckMs;
-      if (!due) continue;
-      group.atMs = nowMs;
-      // Record the check entry's own index, so that applying it does not trigger another check.
-      group.index = replica.raft.core.log.lastIndex() + 1;
-      this.#propose(replica);
+      if (group.atMs === 0) group.atMs = this.#context.nowMs;
+      if (group.replica.role !== 'leader') continue;
+      group.tally.decide();
+      if (this.#isPeriodicDue(group) || this.#isLoggingDue(group)) this.#check(group);
     }
     for (const replica of this.#quarantined)
       if (replica.role === 'leader') handOver(replica, this.#context.peers);
   }
 
-  #propose(replica: Replica): void {
-    const origin = this.#context.self;
-    const head = { kind: 'hash-check', origin, sequence: 0, timeMs: 0, guards: noGuards } as const;
-    const data = wrap({ ...head, body: emptyBytes }, this.#slab);
-    replica.appendFor([{ type: 'normal', data }], 0);
+  /**
+   * Whether a typed machine is known to have had the agreed state after the command at `index`. If
+   * not, this asks for a check, so poll it. It takes a leader and reports, but no proven replica.
+   */
+  prove(id: GroupId, index: number): boolean {
+    const group = this.#groups.get(id);
+    if (group?.replica.machine.fieldHashes === undefined) return true;
+    if (group.replica.diverged !== undefined) return false;
+    if (group.provenUpTo >= Math.min(index, group.replica.commandIndex)) return true;
+    this.#ask(group, index);
+    return false;
   }
 
-  /** Reports the replica's hash to the leader after it applies a check entry. */
-  applied(replica: Replica, index: number): void {
-    const group = this.#groups.get(replica.id);
-    if (group === undefined) return;
-    const { self } = this.#context;
-    const { leader, id } = replica;
-    const hash = replica.machine.hash!(replica.state.features);
-    if (leader === self) return this.#take(group, { index, from: self, hash }, () => {});
-    group.index = index;
-    // No leader is known while old entries are replayed at startup, so there is nobody to report
-    // to.
-    if (leader === NO_MEMBER) return;
-    this.#context.call(
-      leader,
-      callKinds.hash,
-      encodeReport({ group: id, index, hash }),
-      (result) => {
-        if (!result.ok && result.error.code === 'replica-diverged') this.#setApart(replica, index);
-      },
+  /** Whether no hash remains to be logged for the commands up to `index`. If one does, this asks for it. */
+  log(id: GroupId, index: number): boolean {
+    const group = this.#groups.get(id);
+    if (group?.replica.machine.fieldHashes === undefined) return true;
+    const { leader, diverged, commandIndex } = group.replica;
+    if (leader === NO_MEMBER || diverged !== undefined) return true;
+    if (group.loggedUpTo >= Math.min(index, commandIndex)) return true;
+    if (this.#mayLog) this.#ask(group, index);
+    return false;
+  }
+
+  get #mayLog(): boolean {
+    return hasRelease(this.#context.system.state.features, 'release-0.7');
+  }
+
+  #isPeriodicDue({ replica, index, atMs }: Checked): boolean {
+    const { hashCheckEntries, hashCheckMs } = this.#context.settings;
+    if (replica.appliedIndex === index) return false;
+    return (
+      replica.appliedIndex - index >= hashCheckEntries || this.#context.nowMs - atMs >= hashCheckMs
     );
   }
 
+  #isLoggingDue(group: Checked): boolean {
+    const { replica, asked, loggedUpTo } = group;
+    const { commandIndex, machine, isPassive } = replica;
+    const isAsked = asked.commandIndex >= commandIndex && asked.term === replica.raft.core.term;
+    const logs = isPassive || machine.fieldHashes !== undefined;
+    if (!logs || commandIndex <= loggedUpTo || isAsked || !this.#mayLog) {
+      group.uncoveredMs = undefined;
+      return false;
+    }
+    const { nowMs, settings } = this.#context;
+    group.uncoveredMs ??= nowMs;
+    return nowMs - group.uncoveredMs >= settings.hashCheckMs / loggingSpeedup;
+  }
+
+  #ask(group: Checked, index: number): void {
+    const { replica, asked } = group;
+    const isRecent = this.#context.nowMs - asked.atMs < askAgainMs;
+    if (!isRecent || asked.commandIndex < Math.min(index, replica.commandIndex)) this.#check(group);
+  }
+
+  #check(group: Checked): void {
+    const { replica } = group;
+    const { commandIndex, machine, appliedIndex, leader } = replica;
+    const { log, term, isOnlyVoter } = replica.raft.core;
+    if (leader === NO_MEMBER) return;
+    group.atMs = this.#context.nowMs;
+    group.uncoveredMs = undefined;
+    group.asked = { commandIndex, term, atMs: group.atMs };
+    // An idle sole voter knows the state at the next index, and needs nobody's report.
+    const knowsResult = isOnlyVoter && appliedIndex === log.lastIndex() && this.#mayLog;
+    const fields = knowsResult && !replica.diverged ? machine.fieldHashes?.() : undefined;
+    if (fields === undefined && replica.isFrozen) return;
+    this.#propose(group, fields && { index: appliedIndex + 1, fields });
+  }
+
+  /** Any failure is covered by a later check. A frozen group takes its last hashes too. */
+  #propose(group: Checked, hashes: LoggedHashes | undefined): void {
+    const { replica } = group;
+    const origin = this.#context.self;
+    const head = { kind: 'hash-check', origin, sequence: 0, timeMs: 0, guards: noGuards } as const;
+    const body = hashes === undefined ? emptyBytes : encodeHashes(hashes);
+    const entries = [{ type: 'normal', data: wrap({ ...head, body }, this.#slab) }] as const;
+    const { term: requiredTerm, log } = replica.raft.core;
+    if (replica.role === 'leader') {
+      // Record the entry's own index, so that applying it does not trigger another check.
+      group.index = log.lastIndex() + 1;
+      replica.step({ type: 'propose', entries, requiredTerm });
+    } else if (replica.leader !== NO_MEMBER) {
+      const payload = encodeForward({ group: replica.id, requiredTerm, entries });
+      this.#context.call(replica.leader, callKinds.forward, payload, () => {});
+    }
+    this.#context.emit({ type: 'turn' });
+  }
+
+  /** Applies a check entry. @throws QuorateError `replica-diverged` if the member must stop */
+  applied(replica: Replica, { body, origin }: Envelope, index: number): void {
+    const group = this.#groups.get(replica.id);
+    if (group === undefined) return;
+    group.index = Math.max(group.index, index);
+    const logged = body.length === 0 ? undefined : decodeHashes(body);
+    const fields = (logged?.index ?? index) === index && replica.machine.fieldHashes?.();
+    if (fields) group.own.set(index, fields);
+    if (group.own.size > 2 * checksMax) group.own.delete(Math.min(...group.own.keys()));
+    if (logged !== undefined) this.#compare(group, logged, index);
+    else if (!replica.isPassive) this.#report(group, index, origin === this.#context.self);
+  }
+
+  #compare(group: Checked, { index, fields }: LoggedHashes, entryIndex: number): void {
+    const { replica } = group;
+    group.loggedUpTo = Math.max(group.loggedUpTo, index);
+    // A replica that started from a state after the check has nothing to compare.
+    const own = group.own.get(index);
+    if (own === undefined || replica.diverged !== undefined) return;
+    const field = differingField(fields, own);
+    if (field !== undefined) {
+      const { repair } = this.#context;
+      const error = this.#replayError(replica, index, field);
+      const isOwnLog = entryIndex <= replica.replayEnd;
+      if (isOwnLog && !repair) throw error;
+      const isAlone = this.#parts.system.state.members.length < 2;
+      if (!repair || !isAlone) return this.#setApart(replica, index, error);
+      const text = 'the replay changed the state; continuing because of `repair`';
+      if (!group.isExcused) this.#context.logLine('error', { group: replica.id, err: error }, text);
+      group.isExcused = true;
+    }
+    group.provenUpTo = Math.max(group.provenUpTo, index);
+  }
+
+  #report(group: Checked, index: number, isOwnCheck: boolean): void {
+    const { replica } = group;
+    const { self, peers } = this.#context;
+    const { leader, id } = replica;
+    const hash = replica.machine.hash!(replica.state.features);
+    if (leader === self)
+      return group.tally.take(index, { from: self, hash }, (verdict) =>
+        this.#judged(group, index, verdict),
+      );
+    // No leader is known while old entries are replayed at startup. One that catches up passes many checks.
+    if (leader === NO_MEMBER || (group.reportsInFlight >= 2 * checksMax && !isOwnCheck)) return;
+    group.reportsInFlight++;
+    const payload = encodeReport({ group: id, index, hash });
+    this.#context.call(leader, callKinds.hash, payload, (result) => {
+      group.reportsInFlight--;
+      if (!result.ok) {
+        if (result.error.code === 'replica-diverged') this.#judged(group, index, 'diverged');
+        return;
+      }
+      // An earlier release decides a recent check, unless it has stopped leading.
+      const isOlder = !peers.allKnow([leader], 'release-0.7');
+      const isImplied = isOlder && isOwnCheck && replica.leader === leader;
+      if (result.value.length > 0 || isImplied) this.#judged(group, index, 'agreed');
+    });
+  }
+
   /** Handles another member's hash report. */
-  report(from: MemberId, payload: Uint8Array, answer: RespondToCall): void {
+  report(from: MemberId, payload: Uint8Array, answer: (result: CallResult) => void): void {
     const { group: id, index, hash } = decodeReport(payload);
     const group = this.#groups.get(id);
-    if (group?.replica.role !== 'leader') return answer(agreed);
-    this.#take(group, { index, from, hash }, answer);
+    const respond = (verdict: HashVerdict): void =>
+      answer(
+        verdict === 'diverged'
+          ? { ok: false, error: this.#divergedError(id, index) }
+          : { ok: true, value: verdict === 'agreed' ? agreedBytes : emptyBytes },
+      );
+    if (group?.replica.role !== 'leader') return respond('undecided');
+    if (index <= group.loggedUpTo && !group.tally.has(index)) return respond('undecided');
+    group.tally.take(index, { from, hash }, respond);
   }
 
-  #take(
-    { checks, replica }: Checked,
-    report: { readonly index: number; readonly from: MemberId; readonly hash: number },
-    answer: RespondToCall,
-  ): void {
-    const { index, from, hash } = report;
-    const check = checks.get(index) ?? { hashes: new Map(), waiting: new Map() };
-    checks.set(index, check);
-    check.hashes.set(from, hash);
-    check.waiting.set(from, answer);
-    for (const [old, { waiting }] of checks) {
-      if (checks.size <= checksMax) break;
-      checks.delete(old);
-      for (const answerOld of waiting.values()) answerOld(agreed);
-    }
-    this.#decide(replica, index, check);
+  #judged(group: Checked, index: number, verdict: HashVerdict): void {
+    const { replica, own, loggedUpTo } = group;
+    if (replica.isRemoved || verdict === 'undecided') return;
+    if (verdict === 'diverged') return this.#setApart(replica, index);
+    group.provenUpTo = Math.max(group.provenUpTo, index);
+    const fields = own.get(index);
+    const hasNews = replica.commandIndex > loggedUpTo && index > loggedUpTo;
+    if (fields === undefined || !hasNews || !this.#mayLog || replica.isFrozen) return;
+    // Only hashes that were found to be agreed are logged: by the leader, unless it has none.
+    const logs =
+      replica.role === 'leader' || this.#parts.abstentions.has(replica.leader, replica.id);
+    if (logs) this.#propose(group, { index, fields });
   }
 
-  #decide(replica: Replica, index: number, { hashes, waiting }: Check): void {
-    const { self } = this.#context;
-    const { voters } = replica.configuration;
-    const right = rightHash(hashes, voters, self);
-    if (right === undefined) return;
-    for (const [member, answer] of waiting) {
-      const same = hashes.get(member) === right;
-      answer(same ? agreed : { ok: false, error: diverged(replica.id, index) });
-      if (!same && member === self) this.#setApart(replica, index);
-    }
-    waiting.clear();
-  }
-
-  #setApart(replica: Replica, index: number): void {
+  #setApart(replica: Replica, index: number, error = this.#divergedError(replica.id, index)): void {
     if (replica.diverged !== undefined) return;
-    const error = diverged(replica.id, index);
     const fields = { group: replica.id, index, err: error };
     this.#context.logLine(
       'error',
       fields,
       'this replica diverged from the others and was quarantined',
     );
-    this.#quarantine.add(replica.id, index);
+    this.#parts.quarantine.add(replica.id, index);
     replica.quarantine(error);
+    this.#parts.abstentions.update(replica);
     this.#quarantined.add(replica);
     if (replica.role === 'leader') handOver(replica, this.#context.peers);
   }
-}
 
-/** The majority's hash, or the leader's if all voters have reported without a majority. */
-function rightHash(
-  hashes: ReadonlyMap<MemberId, number>,
-  voters: readonly MemberId[],
-  leader: MemberId,
-): number | undefined {
-  const counts = new Map<number, number>();
-  for (const voter of voters) {
-    const hash = hashes.get(voter);
-    if (hash === undefined) continue;
-    const count = (counts.get(hash) ?? 0) + 1;
-    if (count >= majority(voters.length)) return hash;
-    counts.set(hash, count);
+  #nameOf(group: GroupId): string | GroupId {
+    return this.#parts.system.state.groups.find(({ id }) => id === group)?.name ?? group;
   }
-  return voters.every((voter) => hashes.has(voter)) ? hashes.get(leader) : undefined;
+
+  #divergedError(group: GroupId, index: number): QuorateError {
+    const text =
+      `the state of group ${this.#nameOf(group)} on this member diverged from the others at index ` +
+      `${index}: members run different code for the same version of its machine, or the ` +
+      `machine is not deterministic. ${advice}`;
+    return new QuorateError('replica-diverged', text, { details: { group, index } });
+  }
+
+  #replayError({ id: group }: Replica, index: number, field: string): QuorateError {
+    const text =
+      `this code replays the log of group ${this.#nameOf(group)} to another state than the agreed ` +
+      `one: the field ${field} differs at index ${index}. A command or an initial value was ` +
+      `changed, or the machine is not deterministic. ${advice}`;
+    return new QuorateError('replica-diverged', text, { details: { group, index, field } });
+  }
 }
 
-const agreed: CallResult = { ok: true, value: emptyBytes };
-
-function diverged(group: GroupId, index: number): QuorateError {
-  const text =
-    `the state of group ${group} on this member diverged from the others at index ` +
-    `${index}: members run different code for the same version of its machine, or the ` +
-    'machine is not deterministic';
-  return new QuorateError('replica-diverged', text, { details: { group, index } });
-}
+const advice = 'To change a machine, raise its `version`, and pass the unchanged one as `from`';
 
 interface Report {
   readonly group: GroupId;

@@ -187,6 +187,12 @@ export class SnapshotWork {
         group.setConfiguration(snapshot.configuration);
         group.setSnapshot(snapshot);
       }
+      if (replica.isPassive && !isBeginning(snapshot)) {
+        // The application may still open the group, which then loads this file.
+        const { index, term, configuration } = snapshot;
+        const { clusterId } = this.#context;
+        this.placed({ clusterId, group: replica.id, index, term, configuration });
+      }
       replica.restored(snapshot);
       then(null);
     };

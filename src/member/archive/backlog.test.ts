@@ -26,7 +26,8 @@ cases<[(fake: FakeMember) => unknown, lagMs: number, isDue: boolean]>(
       10,
       true,
     ],
-    'a hash check': [({ group }) => group.write(1, 'hash-check'), 0, false],
+    'a hash check': [({ group }) => group.write(0, 'hash-check'), 0, false],
+    'agreed hashes': [({ group }) => group.write(1, 'hash-check'), 10, true],
     'new features': [({ group }) => group.write(0, 'features'), 10, true],
     'a change of voters': [({ group }) => group.append('configuration'), 0, false],
     'much housekeeping': [

@@ -129,5 +129,7 @@ function isIdle({ replica: { machine } }: LocalGroup, { type, data }: Entry): bo
   if (type === 'configuration') return true;
   if (data.length === 0) return false;
   const { kind, body } = unwrap(data);
-  return kind === 'hash-check' || (kind === 'command' && machine.onlyKeepsTime?.(body) === true);
+  // Agreed hashes protect the commands before them in a restore.
+  if (kind === 'hash-check') return body.length === 0;
+  return kind === 'command' && machine.onlyKeepsTime?.(body) === true;
 }

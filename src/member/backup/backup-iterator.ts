@@ -5,6 +5,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { BackupGroupHead, ContentKind } from '../../engine/backup/backup-format.ts';
 import type { MachineFacts } from '../../engine/group/machine.ts';
+import { origin } from '../../engine/group/origin.ts';
 import type { Replica } from '../../engine/group/replica.ts';
 import type { GroupId } from '../../engine/ids.ts';
 import type { GroupLog } from '../../engine/log/group-log.ts';
@@ -24,20 +25,33 @@ export class BackupIterator {
   readonly head: BackupGroupHead;
   /** Set if the entries up to the header's index must follow the state. */
   readonly log: GroupLog | undefined;
+  /** Set for a passive replica whose state is in the snapshot file of this index. */
+  readonly fileIndex: number | undefined;
   readonly #isEmpty: boolean;
-  readonly #engine: Iterator<Uint8Array, void>;
-  readonly #chunks: Iterator<Uint8Array, void>;
+  readonly #engine: Iterator<Uint8Array, void> = [].values();
+  readonly #chunks: Iterator<Uint8Array, void> = [].values();
   #engineLeft = true;
   #ended: QuorateError | undefined;
   /** When a chunk was last read from this iterator. */
   usedMs = 0;
 
   /** Freezes the state as it is now. */
-  constructor(name: string, replica: Replica, log?: GroupLog) {
+  constructor(name: string, replica: Replica, log: GroupLog, isWholeLog = false) {
     const { id, machine, state, appliedIndex: index, appliedTerm: term } = replica;
+    this.group = id;
+    if (replica.isPassive) {
+      // It has no state, so it is copied like a stopped member: a snapshot, and the log after it.
+      const saved = log.ownSnapshot ?? origin;
+      const base = { index: saved.index, term: saved.term };
+      const end = isWholeLog ? log.last() : { index, term };
+      this.head = { name, id, ...end, source: 'directory', base, commit: end.index };
+      this.log = log;
+      this.fileIndex = base.index > origin.index ? base.index : undefined;
+      this.#isEmpty = true;
+      return;
+    }
     const fields = machine.facts?.() ?? customMachine;
     const hash = machine.hash?.();
-    this.group = id;
     const head: BackupGroupHead = {
       name,
       id,
@@ -47,7 +61,7 @@ export class BackupIterator {
       machine: fields,
       ...(hash === undefined ? {} : { hash }),
     };
-    this.log = log !== undefined && log.lastIndex() > index ? log : undefined;
+    this.log = isWholeLog && log.lastIndex() > index ? log : undefined;
     this.head = this.log === undefined ? head : extendedHead(head, this.log.last());
     this.#isEmpty = this.log !== undefined && isInitial(head);
     this.#engine = state.encode();

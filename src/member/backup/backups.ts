@@ -15,9 +15,11 @@ import type { GroupId } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { endOfTurn, nextSlice, sleep } from '../../ports/sleep.ts';
+import { DiskSession } from '../drivers/disk-session.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
 import { type BackupChunk, BackupIterator } from './backup-iterator.ts';
 import { tailEntries } from './log-tail.ts';
+import { snapshotParts } from './snapshot-parts.ts';
 
 /** Options of backups and exports. */
 export interface BackupOptions extends RequestOptions {
@@ -67,11 +69,11 @@ export class Backups {
   readonly #host: BackupHost;
   /** The member's name. */
   readonly #name: string;
-  readonly #ports: Pick<Ports, 'clock' | 'crypto'>;
+  readonly #ports: Pick<Ports, 'clock' | 'crypto' | 'disk'>;
   readonly #walks = new Set<BackupIterator>();
   #cancelWatch: Cancel | undefined;
 
-  constructor(host: BackupHost, name: string, ports: Pick<Ports, 'clock' | 'crypto'>) {
+  constructor(host: BackupHost, name: string, ports: Pick<Ports, 'clock' | 'crypto' | 'disk'>) {
     this.#host = host;
     this.#name = name;
     this.#ports = ports;
@@ -92,15 +94,13 @@ export class Backups {
       }
       if (replica.diverged !== undefined) throw replica.diverged;
       // A snapshot install began in the meantime: wait for it to finish.
-      if (engine.isInstalling(group)) continue;
+      if (engine.isInstalling(group) || replica.isReplaying) continue;
+      if (replica.isPassive && replica.appliedIndex === 0)
+        throw new QuorateError('no-leader', `group ${name} has not reached this member yet`);
       if (this.#walks.size >= walksMax) {
         throw new QuorateError('over-quota', `too many backups in progress (limit: ${walksMax})`);
       }
-      const iterator = new BackupIterator(
-        name,
-        replica,
-        isWholeLog ? engine.log.group(group) : undefined,
-      );
+      const iterator = new BackupIterator(name, replica, engine.log.openGroup(group), isWholeLog);
       iterator.usedMs = this.#host.nowMs();
       this.#walks.add(iterator);
       this.#watch();
@@ -118,6 +118,7 @@ export class Backups {
         yield part;
         iterator.usedMs = this.#host.nowMs();
       }
+      if (iterator.fileIndex !== undefined) yield* this.#fileParts(iterator, iterator.fileIndex);
       if (iterator.log === undefined) return;
       const diskRead = async (): Promise<void> => {
         this.#host.wake();
@@ -131,6 +132,19 @@ export class Backups {
       }
     } finally {
       this.release(iterator);
+    }
+  }
+
+  async *#fileParts(iterator: BackupIterator, index: number): AsyncGenerator<BackupChunk, void> {
+    const session = new DiskSession(this.#ports.disk);
+    try {
+      for await (const part of snapshotParts(session, { group: iterator.group, index })) {
+        yield part;
+        iterator.check();
+        iterator.usedMs = this.#host.nowMs();
+      }
+    } finally {
+      await session.close();
     }
   }
 

@@ -15,14 +15,12 @@ import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import { origin } from '../../engine/group/origin.ts';
 import { decodeKeptState, GroupState } from '../../engine/group/state.ts';
 import type { GroupLog } from '../../engine/log/group-log.ts';
-import { type SnapshotMetadata, snapshotPath } from '../../engine/snapshots/snapshot-format.ts';
-import { type ReadFrame, SnapshotReader } from '../../engine/snapshots/snapshot-reader.ts';
 import { settled } from '../../ports/settled.ts';
 import type { OrderedStore } from '../../ports/store.ts';
 import type { Position } from '../../raft/entry.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
-import type { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
+import { snapshotParts } from './snapshot-parts.ts';
 import {
   catalogue,
   type DirectoryPorts,
@@ -113,7 +111,10 @@ async function* group(directory: OpenDirectory, taking: GroupTaking): AsyncGener
     };
     taking.began?.(head);
     yield writer.group(head);
-    if (file !== undefined) yield* snapshotContents(directory.session, file, writer);
+    if (file !== undefined) {
+      for await (const { kind, bytes } of snapshotParts(directory.session, file))
+        yield* writer.content(kind, bytes);
+    }
     if (store !== undefined) yield* engineContents(store.state, writer);
     const entries = entriesFrom(directory.session, own, from.index);
     yield* gathered(writer, 'entries', { items: entries, write: writeEntry });
@@ -126,20 +127,6 @@ async function* group(directory: OpenDirectory, taking: GroupTaking): AsyncGener
     const open = store?.open;
     if (open !== undefined) await new Promise<void>((resolve) => open.close(() => resolve()));
   }
-}
-
-async function* snapshotContents(
-  session: DiskSession,
-  { group: id, index }: SnapshotMetadata,
-  writer: BackupWriter,
-): AsyncGenerator<Uint8Array> {
-  const reader = new SnapshotReader(session.requests, snapshotPath(id, index));
-  while (!reader.ended) {
-    const frame = await session.run<ReadFrame>((then) => reader.next(then));
-    const { kind, content } = frame;
-    if (kind === 'engine' || kind === 'chunk') yield* writer.content(kind, content);
-  }
-  reader.close();
 }
 
 function* engineContents(state: GroupState, writer: BackupWriter): Generator<Uint8Array> {

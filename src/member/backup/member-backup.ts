@@ -18,6 +18,8 @@ export function backupOf(
     const record = records.find((each) => each.name === name);
     const group = record === undefined ? undefined : of.groups.get(record.id);
     if (group !== undefined) return [{ ...group.taking(options), isWholeLog }];
+    if (record !== undefined && engine.replica(record.id)?.isPassive === true)
+      return [{ ...of.groups.passiveTaking(record, options), isWholeLog }];
     if (options.groups !== undefined) {
       throw new QuorateError('unknown-group', `group ${name} is not open on this member`);
     }

@@ -202,6 +202,7 @@ const reasonsByName: ReadonlyMap<string, string> = new Map([
   ['machine-too-new', 'its state machine code does not match the replicated state'],
   ['wrong-machine', 'its state machine code does not match the replicated state'],
   ['version-mismatch', 'its state machine code does not match the replicated state'],
+  ['replica-diverged', 'its state machine code does not match the replicated state'],
   ['store-damaged', 'a store is corrupt and will be repaired at the next start'],
   ['disk-failed', 'the disk has failed'],
   ['machine-failed', 'an application state machine failed'],

@@ -205,11 +205,12 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * Checks whether a local read is safe now. While a snapshot is being installed, returns a promise
-   * that resolves when the state is complete.
+   * Checks whether a local read is safe now. While a snapshot is being installed, or a typed machine
+   * replays its log, returns a promise that resolves when the state is complete.
    */
   whole(options: RequestOptions = {}): Promise<unknown> | undefined {
-    return this.#host.engine.isInstalling(this.id)
+    const { engine } = this.#host;
+    return engine.isInstalling(this.id) || engine.replica(this.id)?.isReplaying === true
       ? this.applied(0, requestOptionsOf(options))
       : undefined;
   }

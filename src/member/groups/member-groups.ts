@@ -1,13 +1,20 @@
 /** The groups that are open on a member, with the stores of those that keep their state on disk. */
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import type { Engine } from '../../engine/engine.ts';
+import { deletedError } from '../../engine/errors.ts';
 import type { Machine } from '../../engine/group/machine.ts';
+import { passiveMachine } from '../../engine/group/passive-machine.ts';
 import { type AnyDefinition, MachineDefinition } from '../../machine/definition.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
+import type { BackupOptions, BackupTaking } from '../backup/backups.ts';
+import type { RequestOptions } from '../requests.ts';
 import { Group } from './group.ts';
 import { GroupStores } from './group-stores.ts';
+import { replayChecked } from './replay-check.ts';
 import { type MachineOf, TypedGroup, type TypedGroupHost } from './typed-group.ts';
 
 /** The local view of a group. */
@@ -24,7 +31,7 @@ export interface GroupInfo {
 export function groupInfos(engine: Engine): GroupInfo[] {
   return engine.system.state.groups.map(({ id, name }) => {
     const replica = engine.replica(id);
-    return { id, name, open: replica !== undefined, leader: replica?.leader ?? 0 };
+    return { id, name, open: replica?.isPassive === false, leader: replica?.leader ?? 0 };
   });
 }
 
@@ -71,6 +78,30 @@ export class MemberGroups {
 
   get(id: number): Group | undefined {
     return this.#groups.get(id);
+  }
+
+  get hasTyped(): boolean {
+    return [...this.#groups.values()].some((group) => group instanceof TypedGroup);
+  }
+
+  /** @throws as {@link replayChecked} */
+  async checked(options: RequestOptions): Promise<void> {
+    const typed = [...this.#groups.values()].filter((group) => group instanceof TypedGroup);
+    const unlessDeleted = (error: unknown): void => {
+      if (!hasCode(error, 'group-deleted')) throw error;
+    };
+    await Promise.all(
+      typed.map((group) => replayChecked(group, this.#host, options).catch(unlessDeleted)),
+    );
+  }
+
+  /** Backs up a group that has a passive replica here. */
+  passiveTaking({ id, name }: GroupRecord, options: BackupOptions): BackupTaking {
+    const group = new Group({ id, name, machine: passiveMachine, host: this.#host });
+    const taking = group.taking(options);
+    // The handle only waits for the log, so it need not hear of the member's end.
+    group.deleted(deletedError(id));
+    return taking;
   }
 
   async open(name: string, stated: AnyDefinition | Machine, enter: EnterGroup): Promise<Group> {

@@ -17,7 +17,16 @@ import { whenResolved } from '../../ports/when-resolved.ts';
 import { type BackupOptions, backupOptionNames } from '../backup/backups.ts';
 import { GroupExport } from '../backup/group-export.ts';
 import { type RequestOptions, requestOptionNames, requestOptionsOf } from '../requests.ts';
-import { Group, type GroupHost, type Leading, type ProposeOptions } from './group.ts';
+import { CommandGate } from './command-gate.ts';
+import type { CommandOffers } from './command-offers.ts';
+import {
+  Group,
+  type GroupHost,
+  type Leading,
+  type ProposeOptions,
+  proposeOptionNames,
+  strictProposeOptions,
+} from './group.ts';
 import { type RaisingHost, VersionRaising } from './version-raising.ts';
 
 /** Options of a query. */
@@ -64,6 +73,7 @@ export interface TypedLeading<Definition extends AnyDefinition> extends Leading 
 /** What a typed group needs from its member, in addition to `GroupHost`. */
 export interface TypedGroupHost extends GroupHost, RaisingHost {
   readonly engine: Engine;
+  readonly commandOffers: CommandOffers;
   onMembership(listener: () => void): () => void;
 }
 
@@ -84,6 +94,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   /** One method for each query. Reads are linearizable by default. */
   readonly queries: QueryCalls<Definition, QueryOptions>;
   readonly #typedHost: TypedGroupHost;
+  readonly #gate: CommandGate;
   #ended = false;
 
   constructor(init: {
@@ -112,13 +123,20 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
       init.host.logger.warn({ group: init.name, command }, text);
     }
     const raising = new VersionRaising(this, init.host);
-    const watch = (): void => raising.update();
+    this.#gate = new CommandGate(this, init.host);
+    init.machine.gate = (name) => this.#gate.refusal(name);
+    const stopOffering = init.host.commandOffers.add(this.#gate);
+    const watch = (): void => {
+      raising.update();
+      init.host.commandOffers.update();
+    };
     init.machine.onVersion(watch);
     const stopWatching = init.host.onMembership(watch);
     this.onLeadership(watch);
     void this.ended.then(() => {
       this.#ended = true;
       stopWatching();
+      stopOffering();
       raising.end();
     });
   }
@@ -208,12 +226,21 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
       const encoded = this.machine.encode(name, input);
       const answer =
         encoded instanceof Uint8Array
-          ? super.propose(encoded, options)
-          : encoded.then((bytes) => super.propose(bytes, options));
+          ? this.#proposeCommand(name, encoded, options)
+          : encoded.then((bytes) => this.#proposeCommand(name, bytes, options));
       return this.machine.failedMigration === undefined ? answer : this.#explained(answer);
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  #proposeCommand(name: string, bytes: Uint8Array, options: ProposeOptions): Promise<unknown> {
+    if (this.#gate.refusal(name) === undefined) return super.propose(bytes, options);
+    // Members that start together need a moment to learn which commands the others have.
+    const checked = readOptions(options, proposeOptionNames, strictProposeOptions);
+    return this.#gate.whenAdmitted(name, checked, (timeoutMs) =>
+      super.propose(bytes, { ...checked, timeoutMs }),
+    );
   }
 
   /** Adds the failed migration, if any, as the cause of a `version-not-active` error. */
@@ -232,6 +259,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     for (let whole = this.whole(options); whole !== undefined; whole = this.whole(options)) {
       await whole;
     }
+    if (this.quarantine !== undefined) throw this.quarantine;
     try {
       return this.machine.ask(name, input);
     } catch (error) {

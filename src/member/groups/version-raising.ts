@@ -22,7 +22,7 @@ import type { ProposeOptions } from './group.ts';
 /** What this needs of the member. */
 export interface RaisingHost {
   readonly id: number;
-  readonly engine: Pick<Engine, 'knows' | 'replica'>;
+  readonly engine: Pick<Engine, 'knows' | 'replica'> & { readonly holdsRequests?: boolean };
   readonly logger: Logger;
   after(delayMs: number, callback: () => void): Cancel;
 }
@@ -65,6 +65,8 @@ export class VersionRaising {
     const { engine, id: member } = this.#host;
     // The engine drops a deleted group's replica before the group is notified.
     if (this.#ended || engine.replica(id) === undefined) return;
+    // An announcement would count as the application's first request.
+    if (engine.holdsRequests === true) return;
     const { version } = machine.definition;
     const { activeVersion: active } = machine;
     // Without an announcement, a member counts as supporting the active version, or its own if none

@@ -131,6 +131,8 @@ export class FakeMember {
       },
       cluster: { members: state.members, mergeMembers: vi.fn() },
       barriers: { confirm: () => [...replicas.keys()] },
+      hashes: { prove: () => true, log: () => true },
+      passive: { hostAll: vi.fn(), hostNew: vi.fn(), failure: () => undefined },
       messages: {
         standIn: {
           replaces: (id: number) => evicted.includes(id),

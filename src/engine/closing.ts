@@ -1,0 +1,64 @@
+/** Closes a member gracefully: logs the hashes of its last commands, and then transfers its leadership. */
+import { hasRelease } from '../base/features.ts';
+import type { Cluster } from './cluster/cluster.ts';
+import type { Context } from './context.ts';
+import { handOver } from './group/transfers.ts';
+import type { HashChecks } from './guards/hash-checks.ts';
+import type { GroupId } from './ids.ts';
+
+/** A group with a quorum needs two round trips for that. */
+const loggingMsMax = 500;
+
+interface Parts {
+  readonly hashes: HashChecks;
+  readonly cluster: Cluster;
+}
+
+export class Closing {
+  readonly #context: Context;
+  readonly #parts: Parts;
+  #beganMs = 0;
+  /** For each group, the last command whose hash is awaited. */
+  #unlogged: (readonly [GroupId, number])[] = [];
+
+  constructor(context: Context, parts: Parts) {
+    this.#context = context;
+    this.#parts = parts;
+  }
+
+  begin(): void {
+    const context = this.#context;
+    if (context.state !== 'running') return;
+    context.state = 'closing';
+    this.#beganMs = context.nowMs;
+    if (this.#logsHashes)
+      this.#unlogged = [...context.replicas.values()].map((each) => [each.id, each.commandIndex]);
+    this.step();
+  }
+
+  /** Stops the member once it has transferred all leadership, or when that times out. */
+  step(): void {
+    const { replicas, nowMs, peers, settings } = this.#context;
+    const waitedMs = nowMs - this.#beganMs;
+    if (waitedMs < Math.min(loggingMsMax, settings.handOverMsMax)) {
+      this.#unlogged = this.#unlogged.filter(([id, index]) => !this.#parts.hashes.log(id, index));
+      if (this.#unlogged.length > 0) return;
+    }
+    const led = [...replicas.values()].filter(({ role }) => role === 'leader');
+    for (const replica of led) handOver(replica, peers);
+    // Wait while another voter is connected: a new leader can transfer only once a follower
+    // responds.
+    const isAwaited = led.some(({ configuration }) =>
+      configuration.voters.some((voter) => peers.isUp(voter)),
+    );
+    if (isAwaited && waitedMs < settings.handOverMsMax) return;
+    this.#context.stop(null);
+  }
+
+  /** Without `cluster`, a short run may end before the level is activated, which is then imminent. */
+  get #logsHashes(): boolean {
+    const { system, isManaged, peers } = this.#context;
+    if (hasRelease(system.state.features, 'release-0.7')) return true;
+    return !isManaged && peers.allKnow(this.#parts.cluster.participants, 'release-0.7');
+  }
+}

@@ -1,0 +1,58 @@
+/** The leader's side of a group's hash checks: it collects the reports, and gives each its verdict. */
+import type { MemberId } from '../../raft/entry.ts';
+import { agreedHash } from './hash-vote.ts';
+
+export type HashVerdict = 'agreed' | 'diverged' | 'undecided';
+type Respond = (verdict: HashVerdict) => void;
+
+/** The number of checks retained. Older ones are dropped undecided. */
+export const checksMax = 4;
+
+interface Check {
+  readonly hashes: Map<MemberId, number>;
+  readonly waiting: Map<MemberId, Respond>;
+  agreed: number | undefined;
+}
+
+export class HashTally {
+  readonly #checks = new Map<number, Check>();
+  readonly #voters: () => readonly MemberId[];
+  readonly #abstains: (member: MemberId) => boolean;
+
+  constructor(voters: () => readonly MemberId[], abstains: (member: MemberId) => boolean) {
+    this.#voters = voters;
+    this.#abstains = abstains;
+  }
+
+  has(index: number): boolean {
+    return this.#checks.has(index);
+  }
+
+  take(index: number, report: { from: MemberId; hash: number }, respond: Respond): void {
+    const checks = this.#checks;
+    const check = checks.get(index) ?? { hashes: new Map(), waiting: new Map(), agreed: undefined };
+    checks.set(index, check);
+    check.hashes.set(report.from, report.hash);
+    check.waiting.set(report.from, respond);
+    if (checks.size > checksMax) {
+      const oldest = Math.min(...checks.keys());
+      const { waiting } = checks.get(oldest)!;
+      checks.delete(oldest);
+      for (const each of waiting.values()) each('undecided');
+    }
+    this.decide();
+  }
+
+  /** Also call it periodically, because an abstention can decide a check too. */
+  decide(): void {
+    for (const check of this.#checks.values()) {
+      const { hashes, waiting } = check;
+      if (waiting.size === 0) continue;
+      check.agreed ??= agreedHash(hashes, this.#voters(), this.#abstains);
+      if (check.agreed === undefined) continue;
+      for (const [member, respond] of waiting)
+        respond(hashes.get(member) === check.agreed ? 'agreed' : 'diverged');
+      waiting.clear();
+    }
+  }
+}
