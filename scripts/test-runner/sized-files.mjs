@@ -1,5 +1,6 @@
 /** The files that the soak tier also runs, at their full size (see test/soak/sized.ts). */
 export const sizedFiles = [
+  'test/cluster/machine-deploys.ci.test.ts',
   'test/cluster/processes.ci.test.ts',
   'test/cluster/seeds.ci.test.ts',
   'test/cluster/short-runs.ci.test.ts',
