@@ -218,7 +218,7 @@ function rejectMisspelling(name: string, options: Given, known: OptionTable): vo
 }
 
 function noSuchOption(name: string, names: readonly string[]): QuorateError {
-  const text = `unknown option \`${name}\`: ${hint(name, names)}`;
+  const text = `unknown option \`${quotable(name)}\`: ${hint(name, names)}`;
   return new QuorateError('invalid-config', text, { details: { setting: name } });
 }
 

@@ -1,4 +1,5 @@
 /** Warnings about how the API is called. Each distinct message is reported once per process. */
+import { shortened } from './quoting.ts';
 
 /** The part of a logger that warnings need. */
 export interface WarningLogger {
@@ -8,12 +9,14 @@ export interface WarningLogger {
 /** Bounds memory and noise when a program passes objects with generated keys. */
 export const warningsMax = 1000;
 
+const charactersMax = 2_000;
 const reported = new Set<string>();
 let handler: ((message: string) => void) | undefined;
 const pending: string[] = [];
 
 /** Reports to `logger` if there is one, otherwise to the platform's handler. */
-export function warnOnce(message: string, logger?: WarningLogger): void {
+export function warnOnce(text: string, logger?: WarningLogger): void {
+  const message = shortened(text, charactersMax);
   if (reported.has(message) || reported.size >= warningsMax) return;
   reported.add(message);
   if (logger !== undefined) logger.warn({}, message);

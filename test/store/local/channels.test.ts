@@ -1,6 +1,7 @@
 /** Channels: order, drops and gaps, lost responses, and Socket.IO on top of them. */
 import { Server } from 'socket.io';
 import { expect, it, vi } from 'vitest';
+import { hasCode } from '../../../src/base/has-code.ts';
 import {
   decodePacket,
   encodePacket,
@@ -11,6 +12,8 @@ import {
 import { messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { createAdapter, createEmitter } from '../../../src/socket.io.ts';
 import { Discovery } from '../../../src/store/adapters/socket-io/discovery.ts';
+import type { AttemptLimits } from '../../../src/store/backends/backend.ts';
+import { RemoteBackend } from '../../../src/store/backends/remote-backend.ts';
 import { bytes, json, memoryStore, type Store, text } from '../../../src/store.ts';
 import { failing, losingReply, numbers, rejects } from '../support/rig.ts';
 import { metric } from '../support/session-rig.ts';
@@ -171,23 +174,30 @@ it('limits the bytes in flight to all subscribers together', async () => {
   expect(listeners.flatMap(({ seen }) => seen)).toHaveLength(8);
 });
 
-it.each([failing('malformed-message'), async () => encodePacket({ type: statuses.olderMembers })])(
-  'rejects beside older members, and subscribes once they are upgraded (%#)',
-  async (older) => {
-    const t = await setUp();
-    const { backend } = t.a.core.client;
-    const { native } = backend;
-    backend.native = older;
-    const { seen, read, messages } = listen(t.a);
-    void read();
-    await rejects(t.channel.publish('no'), 'version-mismatch', '0.6');
-    await rejects(messages.ready, 'version-mismatch');
-    await rejects(t.channel.publish('no'), 'version-mismatch');
-    backend.native = native;
-    await t.cluster.within(2_000, t.channel.publish('yes'));
-    expect([...new Set(seen)]).toEqual(['gap', 'yes']);
-  },
-);
+/** A client's backend, whose member does not know the request. */
+function throughClient(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+  const client = { requests: { run: failing('malformed-message') } };
+  return new RemoteBackend({ client } as never).native(request, limits);
+}
+
+it.each([
+  failing('malformed-message'),
+  throughClient,
+  async () => encodePacket({ type: statuses.olderMembers }),
+])('rejects beside older members, and subscribes once they are upgraded (%#)', async (older) => {
+  const t = await setUp();
+  const { backend } = t.a.core.client;
+  const { native } = backend;
+  backend.native = older;
+  const { seen, read, messages } = listen(t.a);
+  void read();
+  await rejects(t.channel.publish('no'), 'version-mismatch', '0.5', '0.6');
+  await rejects(messages.ready, 'version-mismatch');
+  await rejects(t.channel.publish('no'), 'version-mismatch');
+  backend.native = native;
+  await t.cluster.within(2_000, t.channel.publish('yes'));
+  expect([...new Set(seen)]).toEqual(['gap', 'yes']);
+});
 
 it('keeps the order with an asynchronous format, and copies bytes', async () => {
   const t = await setUp();
@@ -232,6 +242,31 @@ it('Socket.IO with durable: false reaches all servers, outlasts an outage, and s
   for (const { io } of [a, b]) expect(await io.in('room').fetchSockets()).toHaveLength(2);
   expect(Buffer.concat(await all(a.store.backup())).includes('"token"')).toBe(false);
   expect(await a.store.topic('socket.io').subscribe().ready).toBe(0);
+});
+
+it('Socket.IO works with the channels and errors of another copy of the package', async () => {
+  const store = memoryStore();
+  const open = store.channel.bind(store);
+  vi.spyOn(store, 'channel').mockImplementation((...args) => {
+    const channel = open(...args);
+    const [publish, subscribe] = [channel.publish.bind(channel), channel.subscribe.bind(channel)];
+    return { name: channel.name, publish, subscribe } as never;
+  });
+  const [a, b] = numbers(2).map(
+    () => new Server({ adapter: createAdapter(store, { durable: false }) }),
+  );
+  const hello = vi.fn();
+  b!.on('hello', hello);
+  await store.advance(1_000);
+  a!.serverSideEmit('hello');
+  await store.advance(1_000);
+  expect(hello).toHaveBeenCalledOnce();
+  await store.close();
+  const foreign = { code: 'closing', [Symbol.for('quorate.QuorateError')]: true };
+  expect([hasCode(foreign, 'closing'), hasCode({ code: 'closing' }, 'closing')]).toEqual([
+    true,
+    false,
+  ]);
 });
 
 it('Socket.IO rejects connection state recovery with durable: false', async () => {

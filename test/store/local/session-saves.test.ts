@@ -196,6 +196,26 @@ it.each(['exact', 'local'] as const)(
   },
 );
 
+it('a full store responds to a logout that regenerates the session', async () => {
+  const site = await loggedIn();
+  setSpace(site, spaceLevels.full);
+  expect(await site.send(0, (_, { session }) => promisify(session.regenerate).call(session))).toBe(
+    null,
+  );
+  expect(await site.other.entries().next()).toMatchObject({ done: true });
+});
+
+it('an assignment that is stored does not undo later changes at the next save', async () => {
+  const site = await loggedIn();
+  await site.send(0, async (data, { session }) => {
+    data.user = 'bob';
+    await promisify(session.save).call(session);
+    await site.send(1, (other) => delete other.user);
+    add(data);
+  });
+  expect(await site.data()).toEqual({ count: 1 });
+});
+
 it('a full store takes invalidations, within a margin', async () => {
   const t = rig();
   const [here, there] = [t.store, t.other].map((store) =>

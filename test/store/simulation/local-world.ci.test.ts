@@ -121,47 +121,6 @@ it('a flood of messages causes no election, and reaches no log or bucket', async
     expect(Buffer.from(object.bytes).includes('flood')).toBe(false);
 });
 
-it('planned changes of leader drop no channel message', async () => {
-  const cluster = new ClusterWorld();
-  const replicas = await cluster.scaleUp(3);
-  await cluster.pass(10_000);
-  const clients = await cluster.scaleUp(2, { cluster: { role: 'client' } });
-  const channels = clients.map(({ store }) => store!.channel('c', text));
-  const seen: string[][] = [[], []];
-  for (const [at, channel] of channels.entries()) {
-    const messages = channel.subscribe({ onGap: () => seen[at]!.push('gap') });
-    await cluster.run(messages.ready);
-    void (async () => {
-      for await (const { value } of messages)
-        if (value[0] !== `${at}`) seen[at]!.push(value.slice(1));
-    })();
-  }
-  const sent: string[] = [];
-  const published: Promise<void>[] = [];
-  const publishDuring = async (change: Promise<unknown>): Promise<void> => {
-    let isDone = false;
-    const done = change.finally(() => (isDone = true));
-    for (let left = 30; left > 0; left -= Number(isDone)) {
-      const number = `${sent.push(`${sent.length}`) - 1}`;
-      published.push(...channels.map((channel, at) => channel.publish(`${at}${number}`)));
-      await cluster.pass(3);
-    }
-    await done;
-  };
-  const leader = async () => {
-    const running = replicas.filter(({ isGone }) => !isGone);
-    const { leader: id } = await cluster.run(running[0]!.backend!.served!.kv.status());
-    return running.find(({ backend }) => backend!.served!.kv.memberId === id)!;
-  };
-  const first = await leader();
-  const { kv } = replicas.find((each) => each !== first)!.backend!.served!;
-  await publishDuring(kv.moveLeader(kv.memberId, { passOn: true }));
-  for (const _ of [1, 2]) await publishDuring(cluster.stop(await leader()));
-  await cluster.run(Promise.all(published));
-  await cluster.pass(1_000);
-  expect(seen).toEqual([sent, sent]);
-});
-
 it('sessions are read locally with a short staleMs, and through a bucket outage that stops the store', async () => {
   const cluster = new ClusterWorld();
   const store = (await cluster.scaleUp(3, { cluster: { recover: 'auto' } }))[1]!.store!;

@@ -81,8 +81,9 @@ function fail(response: Response, cookie: string | undefined, done: () => void):
     done();
   };
   response.statusCode = 500;
-  const canReplace = request?.httpVersionMajor === 1 && socket?.writable && 'remotePort' in socket;
-  if (!canReplace) return destroy();
+  // A test's or an adapter's stand-in response has no real socket.
+  const isOpen = socket?.writable && typeof socket.setNoDelay === 'function';
+  if (!isOpen || request?.httpVersionMajor !== 1) return destroy();
   const lines = ['HTTP/1.1 500 Internal Server Error', 'Connection: close', 'Content-Length: 0'];
   if (cookie !== undefined) lines.push(`Set-Cookie: ${cookie}`);
   socket.end(`${lines.join('\r\n')}\r\n\r\n`, destroy);

@@ -90,12 +90,15 @@ export class LocalSessions implements Sessions {
     return this.#mirror.bypass(undefined, this.map.clear());
   }
 
-  /** The destruction or save that a request has in flight. */
+  /** The destruction or save that a request has in flight. It rejects if the response must fail. */
   writing(
     id: string | undefined,
     session: SessionContent | null | undefined,
   ): Promise<unknown> | undefined {
-    return this.#destroying.get(id) ?? (session ? this.#open.get(session)?.writing : undefined);
+    const open = session ? this.#open.get(session) : undefined;
+    // A logout that regenerates the session must get its response from a full store too.
+    const saving = open?.isBlank ? open.writing?.catch(() => {}) : open?.writing;
+    return this.#destroying.get(id) ?? saving;
   }
 
   /** Whether a session has changed since its read or last write. Undefined if it has had neither. */

@@ -66,6 +66,13 @@ export class OpenSession {
     return lifetimeMs(this.object, this.#host.ttlMs, this.seen);
   }
 
+  /** Whether it is new and has no data, so that a failed save loses nothing. */
+  get isBlank(): boolean {
+    return (
+      this.#baseText === undefined && Object.keys(this.object).every((name) => name === 'cookie')
+    );
+  }
+
   /** @returns the revision, if the save was stored */
   save(contents: string, generation: string | undefined): Promise<unknown> {
     const { map, overlaps } = this.#host;
@@ -73,6 +80,7 @@ export class OpenSession {
     // The application may change its object while the save waits.
     const text = jsonText({ value: this.object });
     const own: SessionContent = JSON.parse(text).value;
+    const assigned = [...(this.use?.assigned ?? [])];
     const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored);
     return this.#write(contents, async (known) => {
       const isNew = this.#baseText === undefined && generation === undefined;
@@ -80,6 +88,7 @@ export class OpenSession {
         ? await map.write(id, own, ttlMs)
         : await overlaps.settled(replaceSession(map, { id, known, generation, draftFor }));
       this.#baseText = text;
+      for (const name of assigned) this.use?.assigned.delete(name);
       return seen;
     });
   }
