@@ -199,6 +199,7 @@ export class StateChecker {
 /** Optional methods of a machine, which are forwarded to it unchanged. */
 const optionalMethods = [
   'hash',
+  'fieldHashes',
   'facts',
   'query',
   'refusal',
