@@ -32,7 +32,7 @@ const computing = [
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.ci.test.ts',
   'src/{cluster,member/archive}/**/*.test.ts',
-  'test/cluster/lifecycle/*.test.ts',
+  'test/cluster/{lifecycle,store-machines}/*.test.ts',
   'test/cluster/{archive*,directory-takeover,probe,record,stalled-backup}.test.ts',
   'test/cluster/{auto-recovery,closing,coming-back,damaged-backup,damaged-record,deploys,edges,failures,finishing-recovery,full-disk,interrupted-starts,machine-*,operations,overlaps,restoring,safety,scale,seeds,short-runs,slips,space,starting,stepping-in}.ci.test.ts',
 ];

@@ -4,6 +4,7 @@ export const sizedFiles = [
   'test/cluster/processes.ci.test.ts',
   'test/cluster/seeds.ci.test.ts',
   'test/cluster/short-runs.ci.test.ts',
+  'test/cluster/store-machines/deploys.ci.test.ts',
   'test/compat/cluster.ci.test.ts',
   'test/compat/rollback.ci.test.ts',
   'test/compat/upgrade.ci.test.ts',
