@@ -24,6 +24,9 @@ export interface Measured {
   readonly latenciesMs?: readonly number[];
   /** The longest time for which the event loop was blocked. */
   readonly blockMs?: number;
+  /** The heap that a loaded machine takes, and the store's estimate of it. */
+  readonly heapMib?: number;
+  readonly estimateMib?: number;
 }
 
 export interface Reply extends Measured {

@@ -64,12 +64,12 @@ test('in the demo shop, an order completes and is charged once although its inst
   await page.getByRole('button', { name: 'Stop and restart' }).click();
   await grinder.click({ clickCount: 2 });
   await page.getByText('Instance j: up').waitFor();
-  await grinder.getByText('Sold out').waitFor();
   await until('a refusal', async () => {
     const isRefused = await page.getByText('the grinder is sold out').isVisible();
     if (!isRefused) await grinder.click();
     return isRefused;
   });
+  await grinder.getByText('Sold out').waitFor();
   await until(
     'three shipped orders',
     async () =>

@@ -111,6 +111,7 @@ export class Committer {
       const needsCommit = batch.hasEffect || calls[0]!.init.holding !== undefined;
       if (needsCommit) await this.#commit(attempt, wanted);
       else await this.#finishReads(calls, wanted);
+      if (calls[0]!.settled) this.#callsMax = Math.min(2 * this.#callsMax, callsMax);
     } catch (error) {
       this.#fail(calls, error);
     } finally {
@@ -160,7 +161,6 @@ export class Committer {
 
   async #finishCommitted({ followed, batch, calls }: Attempt, revision: number): Promise<void> {
     this.commits++;
-    this.#callsMax = Math.min(2 * this.#callsMax, callsMax);
     for (const call of calls) call.isCommitted = true;
     const isSeen =
       !batch.hasEffect || (await followed.reach(revision, { withinMs: ownWriteMsMax }));

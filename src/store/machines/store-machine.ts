@@ -98,7 +98,9 @@ export class StoreMachine<
     this.#queryLane = new Lane(core.clock);
     this.commands = callsFor(commands.keys(), (command, input, options = noOptions) =>
       this.#whileOpen(() =>
-        this.#command(commands.get(command)!, input, options as StoreCommandOptions),
+        core.pendingBytes.guard('value', () =>
+          this.#command(commands.get(command)!, input, options as StoreCommandOptions),
+        ),
       ),
     ) as this['commands'];
     this.queries = callsFor(queries.keys(), (query, input, options = noOptions) =>
@@ -197,7 +199,7 @@ export class StoreMachine<
       return new Promise((_, reject) => this.#core.clock.endOfTurn(() => reject(error)));
     }
     this.#pendingCalls++;
-    return this.#core.pendingBytes.guard('plain', call).finally(this.#callEnded);
+    return call().finally(this.#callEnded);
   }
 
   readonly #callEnded = (): void => {
@@ -244,7 +246,9 @@ export class StoreMachine<
     const state = this.#state;
     const { signal, timeoutMs = this.#core.client.timeoutMs } = limitsOfCall(options);
     // A local query waits too: one that a command starts must not see that command's changes.
-    await (options.consistency === 'local' ? undefined : follower.catchUp({ signal, timeoutMs }));
+    await (options.consistency === 'local'
+      ? undefined
+      : this.#core.pendingBytes.guard('plain', () => follower.catchUp({ signal, timeoutMs })));
     const run = (): unknown => {
       if (signal?.aborted) throw aborted(signal.reason);
       if (follower.closed.aborted) throw storeClosed();

@@ -161,6 +161,15 @@ it('rejects a flood beyond pendingBytesMax, and finishes every call that it admi
   expect(await a.queries.count()).toBe(outcomes.filter((each) => typeof each === 'number').length);
 });
 
+it('answers local queries while waiting commands fill pendingBytesMax', async () => {
+  const t = await bankRig({ pendingBytesMax: 100_000 });
+  t.cluster.setConnected(t.store, false);
+  void outcomesOf(numbers(1_000).map(() => t.a.commands.add()));
+  await t.pass(1);
+  await rejects(t.a.queries.count(), 'store-overloaded');
+  expect(await t.a.queries.count(undefined, local)).toBe(0);
+});
+
 it('accepts only shrinking commands in a full store, and still opens and deletes', async () => {
   const t = await bankRig();
   await Promise.all([0, 1].map((at) => t.a.commands.note([at, 100])));
