@@ -285,6 +285,7 @@ export class Store extends Keyspace<string> {
    * Deletes a machine's state and idempotency keys, atomically. Instances that have it open continue from
    * the initial state. Does nothing if there is no such machine.
    *
+   * @param options `timeoutMs` limits each request. Freeing the space takes two per thousand entries.
    * @throws QuorateError `invalid-name`, `lock-lost`, `native-store-required`, `timeout`, `aborted`, `closing`
    */
   deleteMachine(name: string, options: WriteOptions = {}): Promise<void> {

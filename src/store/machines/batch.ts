@@ -25,7 +25,7 @@ export interface Change {
 const keysTarget = 1_000;
 const bytesTarget = 256 * 2 ** 10;
 /** With more reads than these, the commit depends on the head instead, and so on the whole machine. */
-const readsMax = { keys: 2_000, bytes: 128 * 2 ** 10 };
+const readsMax = { keys: 2_000, bytes: 64 * 2 ** 10 };
 
 export class Batch {
   readonly copy: Copy;
@@ -87,7 +87,7 @@ export class Batch {
     const isOwnChange = this.#running.has(key) || this.changes.has(key);
     if (isOwnChange || this.#hasTooManyReads || this.#reads.has(key)) return;
     this.#reads.set(key, revision);
-    this.#readBytes += this.copy.prefixLength + key.length;
+    this.#readBytes += key.length;
   }
 
   /** @throws QuorateError `too-many-operations`, `request-too-large` */

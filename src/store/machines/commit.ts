@@ -15,7 +15,7 @@ import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Batch } from './batch.ts';
 import type { Copy } from './copy.ts';
-import { encodeHead, folders, headKey } from './layout.ts';
+import { commitFolder, encodeHead, generationPrefix, headKey, newGeneration } from './layout.ts';
 
 /** How long the outcome for an idempotency key is kept. */
 const resultTtlMs = 600_000;
@@ -39,6 +39,8 @@ export class Commit {
   readonly #stamps = new Map<ByteString, string>();
   readonly #core: Core;
   readonly #prefix: ByteString;
+  readonly #generation: string;
+  readonly #dataPrefix: ByteString;
   readonly #batch: Batch;
   readonly #growth: number;
   /** The commit that the batch ran on. Without one, the machine must still be empty. */
@@ -50,7 +52,9 @@ export class Commit {
     this.#batch = batch;
     this.#growth = batch.growth;
     const { head } = batch.copy;
-    const baseKey = head === undefined ? headKey : folders.commit + head.id;
+    this.#generation = head?.generation ?? newGeneration(core.client.backend.random);
+    this.#dataPrefix = generationPrefix(prefix, this.#generation);
+    const baseKey = head === undefined ? headKey : commitFolder + head.id;
     this.#base = { key: prefix + baseKey, revision: head?.revision ?? 0 };
     for (const { field, kind } of batch.changes.values()) this.#stamps.set(field.stampKey, kind);
   }
@@ -78,20 +82,22 @@ export class Commit {
     const { copy, changes, results, writes, hasEffect } = this.#batch;
     const { random } = this.#core.client.backend;
     const buffer = new WriteBuffer(this.#core);
-    const set = (key: ByteString, value: Uint8Array | undefined, ttlMs?: number): void =>
-      buffer.setEncoded(this.#prefix + key, value, ttlMs);
-    if (ticketKey !== undefined) set(ticketKey, undefined);
+    const [prefix, data] = [this.#prefix, this.#dataPrefix];
+    if (ticketKey !== undefined) buffer.setEncoded(prefix + ticketKey, undefined);
     if (!hasEffect) return buffer.encode();
     for (const own of writes) buffer.absorb(own);
-    for (const [key, { encoded }] of changes) set(key, encoded);
-    for (const [key, outcome] of results) set(key, outcome, resultTtlMs);
-    for (const [key, kind] of this.#stamps) set(key, latin1Bytes(kind));
+    for (const [key, { encoded }] of changes) buffer.setEncoded(data + key, encoded);
+    for (const [key, outcome] of results) buffer.setEncoded(data + key, outcome, resultTtlMs);
+    for (const [key, kind] of this.#stamps) buffer.setEncoded(data + key, latin1Bytes(kind));
     const id = randomId(random);
-    set(folders.commit + id, empty);
-    set(headKey, encodeHead({ id, bytes: copy.bytes + this.#growth }));
+    buffer.setEncoded(prefix + commitFolder + id, empty);
+    buffer.setEncoded(
+      prefix + headKey,
+      encodeHead({ id, generation: this.#generation, bytes: copy.bytes + this.#growth }),
+    );
     const isTrimDue = copy.commits.size > commitsKept && random.below(trimOdds) === 0;
     if (isTrimDue && buffer.size + trimmedMax <= this.#core.executor.cluster.operationsMax)
-      for (const old of oldCommits(copy)) set(folders.commit + old, undefined);
+      for (const old of oldCommits(copy)) buffer.setEncoded(prefix + commitFolder + old, undefined);
     return buffer.encode();
   }
 
@@ -103,7 +109,7 @@ export class Commit {
   ): Promise<{ readonly isApplied: boolean; readonly revision: number }> {
     const unchanged = [this.#base];
     for (const [key, revision] of this.#batch.reads)
-      unchanged.push({ key: this.#prefix + key, revision });
+      unchanged.push({ key: (key === headKey ? this.#prefix : this.#dataPrefix) + key, revision });
     const args = { changes, unchanged, ...this.margin, ...(holding && { holding }) };
     const limits = { signal, timeoutMs: Number.POSITIVE_INFINITY };
     try {

@@ -10,13 +10,22 @@ import { absent, keyTree } from '../../machine/key-tree.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { decodeHead, folders, type Head, headKey } from './layout.ts';
+import {
+  commitFolder,
+  dataFolder,
+  decodeHead,
+  folders,
+  generationLength,
+  type Head,
+  headKey,
+  ticketFolder,
+} from './layout.ts';
 
 export interface Entry {
   /** As `freezeValue` returns it, or an {@link Undecodable}. */
   readonly value: unknown;
   readonly revision: number;
-  /** The size of the stored key and value. */
+  /** The size of the value, and of the key within its generation. */
   readonly bytes: number;
 }
 
@@ -62,6 +71,7 @@ export interface Ticket {
 
 const slash = 0x2f;
 
+/** It holds one generation. A deletion of the machine ends it. */
 export class Copy {
   head: Head | undefined;
   /** The revisions of the recent commits by id, oldest first. */
@@ -72,11 +82,12 @@ export class Copy {
   size = 0;
   bytes = 0;
   resultBytes = 0;
-  readonly prefixLength: number;
+  readonly #prefixLength: number;
+  #generation: string | undefined;
   readonly #fields = new Map<ByteString, Field>();
 
   constructor(prefix: ByteString) {
-    this.prefixLength = prefix.length;
+    this.#prefixLength = prefix.length;
   }
 
   field(name: ByteString): Field {
@@ -96,33 +107,49 @@ export class Copy {
 
   /** Stores or deletes a key. Keys in other folders are a later release's, and are ignored. */
   take(kv: KeyValue, exists: boolean): void {
+    const generationAt = this.#prefixLength + dataFolder.length;
+    if (latin1(kv.key, this.#prefixLength, generationAt) !== dataFolder)
+      return this.#takeControl(kv, exists);
+    const generation = latin1(kv.key, generationAt, generationAt + generationLength);
+    // Only the current generation is written. Earlier ones may still be being deleted.
+    if (exists) this.#generation = generation;
+    if (generation === this.#generation)
+      this.#takeData(kv, generationAt + generationLength + 1, exists);
+  }
+
+  #takeControl(kv: KeyValue, exists: boolean): void {
+    const key = latin1(kv.key, this.#prefixLength);
+    if (key === headKey) this.head = exists ? decodeHead(kv.value, kv.modRevision) : undefined;
+    else if (key.startsWith(commitFolder))
+      setOrDelete(
+        this.commits,
+        key.slice(commitFolder.length),
+        exists ? kv.modRevision : undefined,
+      );
+    else if (key.startsWith(ticketFolder))
+      setOrDelete(this.tickets, key.slice(ticketFolder.length), exists ? ticketOf(kv) : undefined);
+  }
+
+  #takeData(kv: KeyValue, folderAt: number, exists: boolean): void {
     const { key, modRevision: revision } = kv;
-    const nameAt = key.indexOf(slash, this.prefixLength) + 1;
-    const folder = latin1(key, this.prefixLength, nameAt || key.length);
-    if (folder === folders.entry) return this.#takeEntry(kv, nameAt, exists);
-    const name = latin1(key, nameAt || key.length);
-    switch (folder) {
-      case headKey:
-        this.head = exists ? decodeHead(kv.value, revision, kv.createRevision) : undefined;
-        return;
-      case folders.stamp:
-        this.field(name).stamp = exists ? { kind: latin1(kv.value), revision } : undefined;
-        return;
-      case folders.commit:
-        return setOrDelete(this.commits, name, exists ? revision : undefined);
-      case folders.ticket:
-        return setOrDelete(this.tickets, name, exists ? ticketOf(kv) : undefined);
+    const nameAt = key.indexOf(slash, folderAt) + 1;
+    switch (latin1(key, folderAt, nameAt)) {
+      case folders.entry:
+        return this.#takeEntry(key, nameAt, exists ? entryOf(kv, folderAt) : undefined);
       case folders.result:
-        return this.#takeResult(folder + name, exists ? entryOf(kv) : undefined);
+        return this.#takeResult(latin1(key, folderAt), exists ? entryOf(kv, folderAt) : undefined);
+      case folders.stamp:
+        this.field(latin1(key, nameAt)).stamp = exists
+          ? { kind: latin1(kv.value), revision }
+          : undefined;
     }
   }
 
-  #takeEntry(kv: KeyValue, fieldAt: number, exists: boolean): void {
-    const keyAt = kv.key.indexOf(slash, fieldAt) + 1;
-    const field = this.field(latin1(kv.key, fieldAt, keyAt - 1));
-    const entry = exists ? entryOf(kv) : undefined;
-    const before = field.replace(keyFromBytes(kv.key, keyAt), entry);
-    this.size += Number(exists) - Number(before !== undefined);
+  #takeEntry(key: Uint8Array, fieldAt: number, entry: Entry | undefined): void {
+    const keyAt = key.indexOf(slash, fieldAt) + 1;
+    const field = this.field(latin1(key, fieldAt, keyAt - 1));
+    const before = field.replace(keyFromBytes(key, keyAt), entry);
+    this.size += Number(entry !== undefined) - Number(before !== undefined);
     this.bytes += (entry?.bytes ?? 0) - (before?.bytes ?? 0);
   }
 
@@ -137,8 +164,8 @@ function setOrDelete<Value>(map: Map<string, Value>, key: string, value: Value |
   else map.set(key, value);
 }
 
-function entryOf({ key, value, modRevision: revision }: KeyValue): Entry {
-  const bytes = key.length + value.length;
+function entryOf({ key, value, modRevision: revision }: KeyValue, folderAt: number): Entry {
+  const bytes = key.length - folderAt + value.length;
   try {
     return { value: freezeValue(decodeValue(value)), revision, bytes };
   } catch (cause) {

@@ -144,7 +144,7 @@ export class FieldTable implements CollectionTable {
     // Another release may be the first to write the field, as another kind.
     if (field.stamp === undefined) batch.read(field.stampKey, 0);
     const storedKey = entryKey(this.#wireName, key);
-    const bytes = batch.copy.prefixLength + storedKey.length + (to?.encoded.length ?? 0);
+    const bytes = storedKey.length + (to?.encoded.length ?? 0);
     const after = to && { value: to.value, revision: 0, bytes };
     const { kind } = this.#init;
     batch.change(storedKey, { field, kind, key: freezeKey(key), after, encoded: to?.encoded });

@@ -1,5 +1,5 @@
 /**
- * One copy of a machine, from its load until it misses changes or is replaced.
+ * One copy of a machine, from its load until it misses changes or the machine is deleted.
  *
  * The watch starts first, and each page is then read at the current revision, so compaction cannot
  * overtake a long load. A key that the watch has delivered is left to the watch. The copy is therefore
@@ -20,7 +20,14 @@ import type { Core } from '../runtime/core.ts';
 import type { Conditions } from './conditions.ts';
 import { Copy } from './copy.ts';
 import { currentHead, headAt } from './head.ts';
-import { type Head, headKey, isSameHead, rangeOf } from './layout.ts';
+import {
+  controlFolder,
+  generationPrefix,
+  type Head,
+  headKey,
+  isSameHead,
+  rangeOf,
+} from './layout.ts';
 
 export interface CopyOwner {
   readonly prefix: ByteString;
@@ -105,9 +112,10 @@ export class FollowedCopy {
     const first = this.copy.head;
     // Without a head there are no entries, and the watch delivers all that follow.
     if (first !== undefined) {
-      await this.#readPages();
+      await this.#readPages(this.#owner.prefix + controlFolder);
+      await this.#readPages(generationPrefix(this.#owner.prefix, first.generation));
       const last = await this.#currentHead(this.ended);
-      const wasDeleted = last?.created !== first.created;
+      const wasDeleted = last?.generation !== first.generation;
       if (wasDeleted) return this.ended.fire(undefined);
       await this.reach(last.revision, {});
     }
@@ -117,9 +125,9 @@ export class FollowedCopy {
     this.#reportChange();
   }
 
-  async #readPages(): Promise<void> {
+  async #readPages(folder: ByteString): Promise<void> {
     const { client, keyListings } = this.#core;
-    const { key, rangeEnd: end } = rangeOf(this.#owner.prefix);
+    const { key, rangeEnd: end } = rangeOf(folder);
     const pager = new Pager(pageKeysMax);
     for (let from = key; ; ) {
       const { kvs, more } = await pager.read(pageKeysMax, (limit) =>
@@ -134,22 +142,27 @@ export class FollowedCopy {
   }
 
   #takeUnwatched(kvs: readonly KeyValue[]): void {
+    if (this.ended.aborted) return;
     for (const kv of kvs) if (!this.#watched!.has(this.#keyOf(kv))) this.copy.take(kv, true);
   }
 
   #apply({ type, kv }: KeyEvent): void {
+    if (this.ended.aborted) return;
+    const hadHead = this.copy.head !== undefined;
     this.#watched?.add(this.#keyOf(kv));
     try {
       this.copy.take(kv, type === 'put');
     } catch (error) {
-      // Only a raw write has a key that cannot be read. Throwing would leave half a revision applied.
+      // Only a raw write has a key that cannot be read.
       this.ended.fire(error);
     }
+    const isDeleted = hadHead && this.copy.head === undefined;
+    if (isDeleted) this.ended.fire(undefined);
   }
 
   #applied(): void {
-    const isLoaded = this.#watched === undefined;
-    if (isLoaded && this.copy.head !== this.#reportedHead) this.#reportChange();
+    const isServed = this.#watched === undefined && !this.ended.aborted;
+    if (isServed && this.copy.head !== this.#reportedHead) this.#reportChange();
     else this.#owner.conditions.check();
   }
 

@@ -18,16 +18,16 @@ export async function currentHead(
   limits: Limits,
 ): Promise<Head | undefined> {
   const { value, blobs } = await executor.run(getHead, prefix + headKey, limits);
-  return value === null ? undefined : decodeHead(blobs[0]!, ...value);
+  return value === null ? undefined : decodeHead(blobs[0]!, value[0]);
 }
 
-/** @throws QuorateError `compacted` */
+/** Revision 0 is the current one. @throws QuorateError `compacted` */
 export async function headAt(
   { client }: Core,
   prefix: ByteString,
-  { revision, signal }: { readonly revision: number; readonly signal: CancelSignal },
+  { revision, signal }: { readonly revision: number; readonly signal?: CancelSignal },
 ): Promise<Head | undefined> {
   const request = rangeRequest(latin1Bytes(prefix + headKey), { revision });
   const [kv] = (await client.range(request, { signal })).kvs;
-  return kv && decodeHead(kv.value, kv.modRevision, kv.createRevision);
+  return kv && decodeHead(kv.value, kv.modRevision);
 }

@@ -3,34 +3,38 @@
  *
  * | Key | Value |
  * |---|---|
- * | `entry/FIELD/KEY` | an entry, in the codecs of typed machines; a cell or plain value has the key 0 |
- * | `stamp/FIELD` | the field's kind; rewritten when the field changes, so that a scan can depend on it |
- * | `head` | the latest commit's id, and the state's approximate size; rewritten by every commit |
- * | `commit/ID` | empty; exists for each of the recent commits |
- * | `result/COMMAND/KEY` | the outcome for an idempotency key, until it expires |
- * | `ticket/ID` | the keys that a waiting process needs, and how long to wait for it |
+ * | `control/head` | the latest commit's id, the generation, and the state's size; rewritten by every commit |
+ * | `control/commit/ID` | empty; exists for each of the recent commits |
+ * | `control/ticket/ID` | the keys that a waiting process needs, and how long to wait for it |
+ * | `data/GENERATION/entry/FIELD/KEY` | an entry, in the codecs of typed machines; a cell or plain value has the key 0 |
+ * | `data/GENERATION/stamp/FIELD` | the field's kind; rewritten when the field changes, so that a scan can depend on it |
+ * | `data/GENERATION/result/COMMAND/KEY` | the outcome for an idempotency key, until it expires |
+ *
+ * The first commit picks a random generation. Data of any other one is left from a deletion.
  */
 import { latin1, latin1Bytes } from '../../base/latin1.ts';
 import type { Key } from '../../machine/key.ts';
 import { keyBytes } from '../../machine/key-bytes.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
+import type { Random } from '../../ports/random.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { ownPrefix, wireName } from '../key-layout.ts';
 import type { ByteRange } from '../keys/changes.ts';
 
 export const machinesPrefix = `${ownPrefix}machine/`;
 
-/** These are relative to the machine's prefix, like all keys in this folder. */
-export const headKey = 'head';
-export const folders = {
-  entry: 'entry/',
-  stamp: 'stamp/',
-  commit: 'commit/',
-  result: 'result/',
-  ticket: 'ticket/',
-} as const;
+/** These are relative to the machine's prefix. */
+export const controlFolder = 'control/';
+export const dataFolder = 'data/';
+export const headKey = `${controlFolder}head`;
+export const commitFolder = `${controlFolder}commit/`;
+export const ticketFolder = `${controlFolder}ticket/`;
 
+/** These are relative to a generation's prefix, like the keys that batches and tickets name. */
+export const folders = { entry: 'entry/', stamp: 'stamp/', result: 'result/' } as const;
+
+export const generationLength = 8;
 const keyBytesMax = 1_024;
 const noPrefix = new Uint8Array(0);
 
@@ -38,8 +42,7 @@ const noPrefix = new Uint8Array(0);
 export interface Head {
   readonly id: string;
   readonly revision: number;
-  /** The revision of the first commit, which changes if the machine is deleted and written again. */
-  readonly created: number;
+  readonly generation: string;
   /** The size of the entries, as the commit's writer knew it. */
   readonly bytes: number;
 }
@@ -59,13 +62,21 @@ export function entryKey(field: ByteString, key: Key): ByteString {
   return `${folders.entry}${field}/${latin1(keyBytes(noPrefix, key, keyBytesMax))}`;
 }
 
-export function encodeHead({ id, bytes }: Pick<Head, 'id' | 'bytes'>): Uint8Array {
-  return encodeValue([id, bytes]);
+export function newGeneration(random: Random): string {
+  return Array.from({ length: generationLength }, () => random.below(36).toString(36)).join('');
 }
 
-export function decodeHead(value: Uint8Array, revision: number, created: number): Head {
-  const [id, bytes] = decodeValue(value) as [string, number];
-  return { id, revision, created, bytes };
+export function generationPrefix(prefix: ByteString, generation: string): ByteString {
+  return `${prefix}${dataFolder}${generation}/`;
+}
+
+export function encodeHead({ id, generation, bytes }: Omit<Head, 'revision'>): Uint8Array {
+  return encodeValue([id, generation, bytes]);
+}
+
+export function decodeHead(value: Uint8Array, revision: number): Head {
+  const [id, generation, bytes] = decodeValue(value) as [string, string, number];
+  return { id, revision, generation, bytes };
 }
 
 export function isSameHead(a: Head | undefined, b: Head | undefined): boolean {

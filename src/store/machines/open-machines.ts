@@ -2,6 +2,7 @@
 import type { Core } from '../runtime/core.ts';
 import { Committer } from './committer.ts';
 import type { Copy } from './copy.ts';
+import { removeDeletedData } from './deletion.ts';
 import { Follower } from './follower.ts';
 import { MemoryWarning, memoryOf } from './memory-warning.ts';
 
@@ -25,6 +26,14 @@ export class OpenMachine {
     };
     this.follower = new Follower(core, name, { resized, changed: () => this.#notifySoon() });
     this.committer = new Committer(core, this.follower);
+    const { prefix, closed } = this.follower;
+    // Finishes a deletion whose process has crashed.
+    removeDeletedData(core, prefix, { signal: closed }).catch((err: unknown) => {
+      if (closed.aborted) return;
+      const text =
+        "could not look for a deleted machine's data; the next open removes any that is left";
+      core.logger.info({ err, machine: name }, text);
+    });
   }
 
   #notifySoon(): void {

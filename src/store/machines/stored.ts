@@ -1,6 +1,6 @@
 /** Reads machines without their definitions, for the console and `quorate status`. */
 import { joinBytes } from '../../base/join-bytes.ts';
-import { latin1, latin1Bytes } from '../../base/latin1.ts';
+import { latin1 } from '../../base/latin1.ts';
 import type { Key } from '../../machine/key.ts';
 import { keyFromBytes } from '../../machine/key-bytes.ts';
 import type { Part } from '../../machine/parts.ts';
@@ -10,7 +10,8 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import { nameOfWire, wireName } from '../key-layout.ts';
 import { Pager } from '../keys/pager.ts';
 import type { Core } from '../runtime/core.ts';
-import { decodeHead, folders, headKey, machinesPrefix, prefixOf, rangeOf } from './layout.ts';
+import { headAt } from './head.ts';
+import { folders, generationPrefix, machinesPrefix, prefixOf, rangeOf } from './layout.ts';
 
 export interface StoredMachine {
   readonly name: string;
@@ -56,13 +57,17 @@ export async function storedMachines(core: Core): Promise<StoredMachine[]> {
 
 /** @param from the `next` of the previous page */
 export async function storedEntries(
-  { client }: Core,
+  core: Core,
   { machine, field }: { readonly machine: string; readonly field: string },
   { from, limit }: { readonly from: Uint8Array; readonly limit: number },
 ): Promise<StoredEntries> {
-  const { key, rangeEnd: end } = rangeOf(`${prefixOf(machine)}${folders.entry}${wireName(field)}/`);
+  const prefix = prefixOf(machine);
+  const head = await headAt(core, prefix, { revision: 0 });
+  if (head === undefined) return { entries: [], next: undefined };
+  const data = generationPrefix(prefix, head.generation);
+  const { key, rangeEnd: end } = rangeOf(`${data}${folders.entry}${wireName(field)}/`);
   const { kvs, more } = await new Pager(limit).read(limit, (pageLimit) =>
-    client.page(rangeRequest(joinBytes([key, from]), { end, limit: pageLimit })),
+    core.client.page(rangeRequest(joinBytes([key, from]), { end, limit: pageLimit })),
   );
   return {
     entries: kvs.map((kv) => ({ key: keyFromBytes(kv.key, key.length), encoded: kv.value })),
@@ -74,19 +79,20 @@ async function describe(
   core: Core,
   prefix: ByteString,
 ): Promise<Omit<StoredMachine, 'name'> | undefined> {
-  const [head] = (await core.client.range(rangeRequest(latin1Bytes(prefix + headKey)))).kvs;
+  const head = await headAt(core, prefix, { revision: 0 });
   if (head === undefined) return undefined;
-  const stamps = prefix + folders.stamp;
+  const data = generationPrefix(prefix, head.generation);
+  const stamps = data + folders.stamp;
   const fields = await Promise.all(
     (await readFolder(core, stamps)).kvs.map(async ({ key, value }): Promise<StoredField> => {
       const name = latin1(key, stamps.length);
-      const { count } = await readFolder(core, `${prefix}${folders.entry}${name}/`, {
+      const { count } = await readFolder(core, `${data}${folders.entry}${name}/`, {
         countOnly: true,
       });
       return { name: nameOfWire(name), kind: latin1(value) as StoredField['kind'], size: count };
     }),
   );
-  const { revision, bytes } = decodeHead(head.value, head.modRevision, head.createRevision);
+  const { revision, bytes } = head;
   return { revision, entries: fields.reduce((sum, { size }) => sum + size, 0), bytes, fields };
 }
 

@@ -13,7 +13,7 @@ import type { Batch } from './batch.ts';
 import type { Commit, Margin } from './commit.ts';
 import type { Copy, Ticket } from './copy.ts';
 import type { Follower } from './follower.ts';
-import { folders, headKey } from './layout.ts';
+import { headKey, ticketFolder } from './layout.ts';
 
 /** After this many losses in a row, a ticket covers the whole machine, and asks for more patience. */
 const lossesMax = 3;
@@ -41,7 +41,7 @@ export class Turns {
 
   /** The key of this process's ticket, which its next commit deletes. */
   get heldKey(): ByteString | undefined {
-    return this.#isHeld ? folders.ticket + this.#id : undefined;
+    return this.#isHeld ? ticketFolder + this.#id : undefined;
   }
 
   /** If the commit would defeat an earlier ticket, joins the line, and resolves when it is its turn. */

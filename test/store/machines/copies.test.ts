@@ -1,13 +1,16 @@
 /** The local copy of a machine through loads, compaction, restores, deletion and changed definitions. */
 import { afterEach, expect, it } from 'vitest';
+import { latin1 } from '../../../src/base/latin1.ts';
 import type { Part } from '../../../src/machine/parts.ts';
+import type { RangeRequest } from '../../../src/mvcc/request.ts';
 import { write } from '../../../src/primitives/keys.ts';
 import type { Backend, CallHandlers } from '../../../src/store/backends/backend.ts';
-import { entryKey, prefixOf } from '../../../src/store/machines/layout.ts';
+import { currentHead } from '../../../src/store/machines/head.ts';
+import { entryKey, generationPrefix, prefixOf } from '../../../src/store/machines/layout.ts';
 import { processHeap } from '../../../src/store/machines/memory-warning.ts';
 import { bytes, cell, list, machine, map } from '../../../src/store.ts';
 import { bank, bankRig, local } from '../support/machine-rig.ts';
-import { numbers, override, rejects, rig } from '../support/rig.ts';
+import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
 import { metric } from '../support/session-rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
@@ -15,6 +18,10 @@ const { bytesMax } = processHeap;
 afterEach(() => {
   processHeap.bytesMax = bytesMax;
 });
+
+/** Whether a load reads entries with this request. */
+const isPage = ({ key, keysOnly }: RangeRequest): boolean =>
+  !keysOnly && latin1(key).includes('/data/');
 
 function compact({ cluster: { memory } }: ReturnType<typeof rig>): void {
   memory.apply({ type: 'compact', revision: memory.machine.model.revision });
@@ -29,7 +36,7 @@ it('loads a consistent copy while writes and compactions overtake its pages', as
     const { call } = backend;
     const range: CallHandlers['range'] = async (request, limits) => {
       const page = await call('range', request, limits);
-      if (request.limit === 0) return page;
+      if (!isPage(request)) return page;
       pages++;
       await Promise.all(numbers(30).map((at) => writer.commands.forget(100 * at + pages)));
       await writer.commands.note([2_900, pages]);
@@ -53,7 +60,7 @@ it('starts a load again if the machine is deleted during it', async () => {
     const { call } = backend;
     const range: CallHandlers['range'] = async (request, limits) => {
       const page = await call('range', request, limits);
-      if (request.limit === 0 || isDeleted) return page;
+      if (!isPage(request) || isDeleted) return page;
       isDeleted = true;
       await t.other.deleteMachine('bank');
       await writer.commands.note([500, 1]);
@@ -140,6 +147,45 @@ it('deletes one machine with its idempotency keys, and lets open handles start o
   expect(await t.b.commands.deposit(['ada', 1], { idempotencyKey: 'k' })).toBe(1);
 });
 
+it('deletes a large machine in revisions that a watch can deliver, and shows no part of it meanwhile', async () => {
+  const t = await bankRig();
+  await t.a.commands.fill([0, 2_500]);
+  const sizes = new Set<number>();
+  t.inject(
+    'delete-range',
+    async (send) => {
+      const reply = await send();
+      sizes.add(await t.b.queries.notes(undefined, local));
+      await t.b.commands.note([0, 1]);
+      return reply;
+    },
+    9,
+  );
+  let largest = 0;
+  t.cluster.memory.machine.onApplied(({ events }) => {
+    largest = Math.max(largest, events.length);
+  });
+  await t.store.deleteMachine('bank');
+  expect(largest).toBe(1_000);
+  expect([...sizes].filter((size) => size > 1 && size < 2_500)).toEqual([]);
+  expect(await t.a.queries.dump()).toEqual(new Map([[0, 'x']]));
+});
+
+it('finishes an interrupted deletion at the next open, and keeps what was written since', async () => {
+  const t = await bankRig();
+  const keys = async () =>
+    (await all(t.store.keyspace('', bytes).entries({ prefix: prefixOf('bank') }))).length;
+  await t.a.commands.fill([0, 100]);
+  t.inject('delete-range', (send) => send());
+  t.inject('delete-range', failing('access-denied'));
+  expect((await rejects(t.store.deleteMachine('bank'), 'access-denied')).maybeApplied).toBe(true);
+  await t.b.commands.note([7, 1]);
+  expect(await keys()).toBeGreaterThan(100);
+  const opened = await t.within(0, t.cluster.open().machine('bank', bank));
+  expect(await keys()).toBeLessThan(10);
+  expect(await opened.queries.dump()).toEqual(new Map([[7, 'x']]));
+});
+
 it('runs a command again that was prepared before a deletion', async () => {
   const t = await bankRig();
   await t.a.commands.note([0, 1]);
@@ -212,7 +258,10 @@ it('rejects a field of another kind at the open, and at a commit that loses the 
 
 it('fails only the calls that read a value which it cannot decode', async () => {
   const t = await bankRig();
-  const puts = [0, 1].map((at) => prefixOf('bank') + entryKey('notes', at));
+  const { generation } = (await currentHead(t.store.core, prefixOf('bank'), {}))!;
+  const puts = [0, 1].map(
+    (at) => generationPrefix(prefixOf('bank'), generation) + entryKey('notes', at),
+  );
   await t.other.core.executor.run(write, { changes: { puts } }, {}, [
     Uint8Array.of(200),
     Uint8Array.of(1),
