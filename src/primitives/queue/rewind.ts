@@ -56,37 +56,17 @@ export function rewind(
   from: string | undefined,
   keys?: KeyChoice,
 ): void {
-  const { steps, kept, removed, cutSteps, cuts } = planRewind(items, item, from);
-  const journal = journalOf(items, item);
+  const plan = planRewind(items, item, from);
+  const { removed, cutSteps } = plan;
   item.failedStep = undefined;
-  if (cutSteps.length > 0 && items.view.has('release-0.7')) {
-    const cut = new Set(cutSteps);
-    noteCut(
-      items,
-      item,
-      { removed: removed.filter((step) => cut.has(step)), kept, ended: journal!.ended },
-      keys,
-    );
-    if (keys === 'new') renewChildren(kept);
-  }
+  if (cutSteps.length > 0 && items.view.has('release-0.7')) noteCut(items, item, plan, keys);
   if (items.view.has('release-0.6')) {
     item.retries = (item.retries ?? 0) + 1;
     if (cutSteps.length > 0) item.cuts = (item.cuts ?? 0) + 1;
   }
+  const journal = journalOf(items, item);
   if (journal === undefined) return;
-  if (removed.length > 0) {
-    const left = withoutDeadlines(kept, removed);
-    const returned = keptEventWaits(steps, cuts, cutSteps);
-    const freed =
-      steps.reduce(addSize, 0) - left.reduce(addSize, 0) - [...returned].reduce(addSize, 0);
-    rewriteSteps(items, item, left, freed);
-    journal.events.unshift(...[...returned].map(eventOf));
-    forgetEvents(
-      journal,
-      cutSteps.filter((step) => !returned.has(step)),
-    );
-    if (items.view.has('release-0.5')) editJournal(items, item).passed = journal.ended;
-  }
+  if (removed.length > 0) removeSteps(items, item, journal, plan);
   if ((journal.epoch ?? journal.reruns) !== undefined)
     Object.assign(editJournal(items, item), {
       epoch: undefined,
@@ -97,17 +77,29 @@ export function rewind(
   cancelChildren(items, item, cutSteps, true);
 }
 
+function removeSteps(items: Items, item: RecordItem, journal: Journal, plan: RewindPlan): void {
+  const { steps, kept, removed, cutSteps, cuts } = plan;
+  const left = withoutDeadlines(kept, removed);
+  const returned = keptEventWaits(steps, cuts, cutSteps);
+  const freed = steps.reduce(addSize, 0) - [...left, ...returned].reduce(addSize, 0);
+  rewriteSteps(items, item, left, freed);
+  journal.events.unshift(...Array.from(returned, eventOf));
+  const consumed = cutSteps.filter((step) => !returned.has(step));
+  forgetEvents(journal, consumed);
+  if (items.view.has('release-0.5')) editJournal(items, item).passed = journal.ended;
+}
+
+interface RewindPlan extends Readonly<Record<'steps' | 'kept' | 'removed', readonly Step[]>> {
+  /** Where `from` cuts, and the steps from there on. */
+  readonly cuts: readonly Cut[];
+  readonly cutSteps: readonly Step[];
+}
+
 /**
  * What a retry removes so that it runs again: failed steps, unless the handler caught the failure and
  * went on; the step named `from` and what followed it; and what a removed race had stopped.
  */
-export function planRewind(
-  items: Items,
-  item: RecordItem,
-  from: string | undefined,
-): Readonly<Record<'steps' | 'kept' | 'removed' | 'cutSteps', readonly Step[]>> & {
-  readonly cuts: readonly Cut[];
-} {
+export function planRewind(items: Items, item: RecordItem, from: string | undefined): RewindPlan {
   const { failedStep } = item;
   const journal = journalOf(items, item);
   if (journal === undefined) return { steps: [], kept: [], removed: [], cutSteps: [], cuts: [] };
@@ -188,11 +180,6 @@ function keptEventWaits(
   if (waits.length === 0) return new Set();
   const isRival = rivalTest(steps, cuts);
   return new Set(waits.filter((wait) => !isRival(wait)).sort((a, b) => a.order! - b.order!));
-}
-
-/** A failed child that starts over, because its payload has changed, repeats its succeeded steps too. */
-function renewChildren(kept: readonly Step[]): void {
-  for (const { child } of kept) if (child?.isDetached && child.isCut) child.isRenewed = true;
 }
 
 /** Lets the events that the removed waits had consumed be sent again, with the same keys. */

@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
-import { editJournal, type Items } from './journal.ts';
+import { editJournal, type Items, journalOf } from './journal.ts';
 import type { RecordItem } from './queue-state.ts';
 import {
   groupsOf,
@@ -36,6 +36,8 @@ export type MapList = is.Infer<typeof mapListShape> & {
 export interface StepKey {
   /** The number of the latest retry that gave it a new key. */
   readonly renewal?: number | undefined;
+  /** The latest retry that cut it had `keys: 'new'`. */
+  readonly isRenewed?: true;
   /** After `keys: 'same'`: the item's `cuts` from which its pushes derive their ids, and its child. */
   readonly cuts?: number | undefined;
   readonly child?: ByteString | undefined;
@@ -74,45 +76,49 @@ export function deleteStepKeys(items: Items, item: RecordItem): void {
 
 /** Whether the latest retry that cut this step, after it had succeeded, asked for a new key. */
 export function isRenewed(items: Items, item: RecordItem, ref: StepRef): boolean {
-  const key = stepKeysOf(items, item)?.steps[keyOf(ref)];
-  return key?.renewal !== undefined && key.cuts === undefined;
+  return stepKeysOf(items, item)?.steps[keyOf(ref)]?.isRenewed === true;
 }
 
 /** Call it when a retry cuts steps, before the item's `retries` and `cuts` count it. */
 export function noteCut(
   items: Items,
   item: RecordItem,
-  cut: {
-    readonly removed: readonly Step[];
-    readonly kept: readonly Step[];
-    readonly ended: number;
-  },
+  plan: Readonly<Record<'kept' | 'removed' | 'cutSteps', readonly Step[]>>,
   choice: KeyChoice | undefined,
 ): void {
-  const succeeded = cut.removed.filter(hasSucceeded);
-  const size =
-    choice === undefined ? 0 : succeeded.reduce((sum, step) => sum + keyOf(step).length, 0);
-  const { steps, maps, cutsAt } = editStepKeys(items, item, size);
-  const { retries = 0, cuts = 0 } = item;
+  const cut = new Set(plan.cutSteps);
+  const succeeded = plan.removed.filter((step) => cut.has(step) && hasSucceeded(step));
+  const size = succeeded.reduce((sum, step) => sum + keyOf(step).length, 0);
+  const keys = editStepKeys(items, item, size);
   for (const step of succeeded) {
-    const key = keyOf(step);
-    const known = steps[key];
-    if (choice === 'new') steps[key] = { renewal: retries + 1 };
-    else if (choice === 'same') {
-      const cutsSince =
-        cutsAt.length - 1 - cutsAt.findLastIndex((order) => order < (step.order ?? cut.ended));
-      steps[key] = {
-        renewal: known?.renewal,
-        cuts: known?.cuts ?? cuts - cutsSince,
-        child: step.child?.id,
-      };
-    } else if (known !== undefined) steps[key] = { renewal: known.renewal };
+    const key = nextKeyOf(item, keys, step, choice);
+    if (key !== undefined) keys.steps[keyOf(step)] = key;
   }
-  cutsAt.push(cut.ended);
+  keys.cutsAt.push(journalOf(items, item)!.ended);
   const replayed = new Set(
-    cut.kept.filter(isReplayed).flatMap((step) => groupsOf(step).map(({ path }) => path)),
+    plan.kept
+      .filter(isReplayed)
+      .flatMap(groupsOf)
+      .map(({ path }) => path),
   );
-  for (const list of Object.values(maps)) if (!replayed.has(list.path)) list.isOpen = true;
+  for (const list of Object.values(keys.maps)) if (!replayed.has(list.path)) list.isOpen = true;
+  if (choice !== 'new') return;
+  // A failed child that starts over, because its payload has changed, repeats its succeeded steps too.
+  for (const { child } of plan.kept) if (child?.isDetached && child.isCut) child.isRenewed = true;
+}
+
+function nextKeyOf(
+  { retries = 0, cuts = 0 }: RecordItem,
+  { steps, cutsAt }: StepKeys,
+  step: Step,
+  choice: KeyChoice | undefined,
+): StepKey | undefined {
+  if (choice === 'new') return { renewal: retries + 1, isRenewed: true };
+  const known = steps[keyOf(step)];
+  if (choice === undefined) return known && { renewal: known.renewal };
+  const { order = Number.POSITIVE_INFINITY, child } = step;
+  const cutsSince = cutsAt.length - 1 - cutsAt.findLastIndex((ended) => ended < order);
+  return { renewal: known?.renewal, cuts: known?.cuts ?? cuts - cutsSince, child: child?.id };
 }
 
 /** A retry also keeps patches, stopped steps and the links of failed children, although it cuts them. */

@@ -44,9 +44,9 @@ interface Entry {
 const forever = (): Promise<never> => new Promise(() => {});
 const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at);
 
-/** Returns the violations. */
-export function runEffectTrial(seed: number): Promise<string[]> {
-  return new EffectTrial(seed).run();
+/** Returns the violations. The business doubles the cost of a trial. */
+export function runEffectTrial(seed: number, hasBusiness = true): Promise<string[]> {
+  return new EffectTrial(seed, hasBusiness).run();
 }
 
 class EffectTrial {
@@ -59,16 +59,17 @@ class EffectTrial {
   readonly #usesVersion: boolean;
   readonly #onMismatch: 'warn' | 'fail';
   readonly #breakage: 'uncaught' | 'rethrown' | 'status';
-  readonly #business: BusinessTrial;
+  readonly #business: BusinessTrial | undefined;
   #client = this.#cluster.open();
   #epoch = 0;
   #isRepaired = false;
 
-  constructor(seed: number) {
+  constructor(seed: number, hasBusiness: boolean) {
     this.#random = new SeededRandom(seed);
     this.#usesVersion = this.#below(3) === 0;
     this.#onMismatch = this.#below(2) ? 'warn' : 'fail';
     this.#breakage = (['uncaught', 'rethrown', 'status'] as const)[this.#below(3)]!;
+    if (!hasBusiness) return;
     // Its own numbers, so that a seed's program and deploys do not depend on it.
     const random = new SeededRandom(seed + 2 ** 20);
     this.#business = new BusinessTrial({
@@ -82,10 +83,10 @@ class EffectTrial {
     const { clock } = this.#cluster;
     const flow = () => this.#client.workflow<Task>('flow');
     await flow().push({ program: generate(this.#random), at: '' }, { id: 'top' });
-    await this.#business.begin(this.#client);
+    await this.#business?.begin(this.#client);
     for (const at of [0, 1]) this.#replace(at, this.#below(2) === 0);
     for (let left = 2 + this.#below(6); left > 0; left--) {
-      await this.#business.send(this.#client);
+      await this.#business?.send(this.#client);
       const restore = this.#below(4) === 0 ? this.#cluster.backUp() : undefined;
       if (this.#below(3) === 0) await flow().send('top', 'e', left);
       await clock.advance(1 + this.#below(1_500));
@@ -107,7 +108,7 @@ class EffectTrial {
     if (state !== 'completed' || (await flow().size()) > 0)
       this.#problems.add(`after the retry, the run is ${state} (${last}), or an item is left over`);
     await this.#drain();
-    await this.#business.finish(this.#client, () => this.#drain());
+    await this.#business?.finish(this.#client, () => this.#drain());
     this.#crashAll();
     return [...this.#problems];
   }
@@ -144,7 +145,7 @@ class EffectTrial {
     });
     const replica = { store, flow, isNew, isDead: false };
     this.#replicas[at] = replica;
-    this.#business.work(store, replica);
+    this.#business?.work(store, replica);
     void flow.work(
       async ({ program, at, continues }, run) => {
         if (continues) return run.continueAsNew({ program, at });

@@ -13,13 +13,16 @@ it(
   'every effect happens under one key, or is reported, and nothing is lost, through deploys, rollbacks, retries and recoveries',
   async () => {
     for (let seed = 1; seed <= sized({ short: 100, full: 10_000 }); seed++)
-      expect(await runEffectTrial(seed), `seed ${seed}`).toEqual([]);
+      expect(
+        await runEffectTrial(seed, seed <= sized({ short: 40, full: 10_000 })),
+        `seed ${seed}`,
+      ).toEqual([]);
   },
   sized({ short: 240_000, full: 7_200_000 }),
 );
 
 it('the record of a parallel lane does not hide a crash right after a patch', async () => {
-  expect(await runEffectTrial(8_853)).toEqual([]);
+  expect(await runEffectTrial(8_853, false)).toEqual([]);
 });
 
 const { about } = StepCommands.prototype;
@@ -65,8 +68,12 @@ it.each([
   async (_, problem, inject) => {
     const spy = inject();
     onTestFinished(() => spy.mockRestore());
+    const hasBusiness = problem === 'one key covers' || problem === 'is lost';
     let seed = 1;
-    while (seed <= 150 && !(await runEffectTrial(seed)).some((text) => text.includes(problem)))
+    while (
+      seed <= 150 &&
+      !(await runEffectTrial(seed, hasBusiness)).some((text) => text.includes(problem))
+    )
       seed++;
     expect(seed).toBeLessThanOrEqual(150);
   },

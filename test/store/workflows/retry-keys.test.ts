@@ -182,3 +182,10 @@ it("the keys of a child's map follow its items when the parent's retry changes i
   await t.within(100, flow.result('a'));
   expect([...owners.values()].map((each) => [...each])).toEqual([['paid'], ['broken'], ['new']]);
 });
+
+it('a child with a chosen id starts over only for the retry that asks for new keys', async () => {
+  const t = await failed('child with an id', (_, { pay, fail }) => pay('order').then(fail));
+  await t.retry({ from: 'pay', keys: 'new' });
+  await t.retry({ from: 'pay' });
+  expect(t.keysOf('order').size).toBe(2);
+});
