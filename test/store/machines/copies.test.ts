@@ -68,9 +68,10 @@ it('starts a load again if the machine is deleted during it', async () => {
     };
     return override(backend, { range });
   });
-  expect(await (await reader.machine('bank', bank)).queries.dump(undefined, local)).toEqual(
-    new Map([[500, 'x']]),
-  );
+  const { queries } = await reader.machine('bank', bank);
+  expect((await queries.dump(undefined, local)).has(0)).toBe(false);
+  await t.pass(0);
+  expect(await queries.dump(undefined, local)).toEqual(new Map([[500, 'x']]));
 });
 
 it('serves the old copy until it has reloaded after a compaction, and then tells its listeners', async () => {
