@@ -267,12 +267,12 @@ function instanceName(name: string | undefined): string {
   return `${name ?? hostName()}-${nodeRandom().uint32().toString(16).padStart(8, '0')}`;
 }
 
-async function openEmbedded(options: OpenStoreOptions): Promise<Backend> {
+async function openEmbedded(options: OpenStoreOptions, hasHeir?: () => boolean): Promise<Backend> {
   const { dataDir, logger, thread = false } = options;
   if (thread) {
     const { startStoreThread } = await import('./platform/process/store-thread.ts');
     const { openThreadedBackend } = await import('./store/thread/thread-backend.ts');
-    return openThreadedBackend(portsWith(logger), options, startStoreThread);
+    return openThreadedBackend(portsWith(logger), options, startStoreThread, hasHeir);
   }
   const { openBackend } = await import('./store/open.ts');
   const { nodePorts } = await import('./platform/node-ports.ts');
@@ -300,7 +300,9 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
       const { nodePorts } = await import('./platform/node-ports.ts');
       await checkVisitor(nodePorts({ dataDir, logger: ports.logger }), options, served);
     },
-    open: (own) => openEmbedded({ ...options, ...own, dataDir: directory.dataDir }),
+    path: directory.dataDir,
+    open: (own, hasHeir) =>
+      openEmbedded({ ...options, ...own, dataDir: directory.dataDir }, hasHeir),
   });
   const store = await storeOn(backend, { ...options, name: instance });
   // Only record this store's session: the process that owns the directory ends those of exited

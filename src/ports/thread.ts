@@ -14,4 +14,6 @@ export interface Thread extends ThreadPort {
   /** Resolves with the reason when the thread has exited. */
   readonly exited: Promise<unknown>;
   terminate(): Promise<void>;
+  /** Calls `listener` when the process exits while this thread runs. It may block to wait for the thread. */
+  onProcessExit?(listener: (code: number) => void): void;
 }

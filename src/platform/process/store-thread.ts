@@ -5,6 +5,7 @@ import { type MessagePort, parentPort, Worker } from 'node:worker_threads';
 import { QuorateError } from '../../base/errors.ts';
 import type { Thread, ThreadPort } from '../../ports/thread.ts';
 import { packageRequire } from '../package-require.ts';
+import { onProcessExit } from './host-process.ts';
 import { withoutPreloads } from './worker-options.ts';
 
 /** @throws QuorateError `file-not-found` if the package is not installed */
@@ -23,6 +24,7 @@ export function startStoreThread(): Thread {
     exited: new Promise((resolve) => {
       worker.once('exit', (code) => resolve(failure ?? `exit code ${code}`));
     }),
+    onProcessExit: (listener) => void worker.once('exit', onProcessExit(listener)),
     terminate: async () => void (await worker.terminate()),
   };
 }

@@ -75,6 +75,11 @@ export class Owner {
     this.#hasRetired = isLast && this.#client !== undefined;
   }
 
+  /** The number of other stores that are connected. */
+  get visitors(): number {
+    return this.#clients.size;
+  }
+
   /** Makes the other stores fail with `error` too, so that they do not reopen the directory. */
   announceEnd(error: QuorateError): void {
     for (const channel of this.#clients.values()) channel.notify('ended', error);

@@ -28,6 +28,8 @@ import { disconnect, Owner, type ServeConsoles } from './owner.ts';
 export interface SharedBackendInit {
   readonly ports: BackendPorts;
   readonly directory: SharedDirectory;
+  /** Identifies the directory among those of this process. */
+  readonly path?: string;
   readonly name?: string | undefined;
   readonly signal?: CancelSignal | undefined;
   /** How long to wait for a process that cannot share the directory. */
@@ -40,13 +42,16 @@ export interface SharedBackendInit {
   readonly serveConsoles: ServeConsoles;
   /** Rejects if this store could not take the directory over from the process that it first uses. */
   check?(served: History | undefined): Promise<void>;
-  open(options: {
-    name: string;
-    signal: AbortSignal;
-    directoryWaitMs: number;
-    /** What this store has seen, if it is in use already. The backend must not rewind that. */
-    history: History | undefined;
-  }): Promise<Backend & HasHistory>;
+  open(
+    options: {
+      name: string;
+      signal: AbortSignal;
+      directoryWaitMs: number;
+      /** What this store has seen, if it is in use already. The backend must not rewind that. */
+      history: History | undefined;
+    } /** Whether a store of another process is connected, and would take the directory over. */,
+    hasHeir: () => boolean,
+  ): Promise<Backend & HasHistory>;
 }
 
 const pollMs = 25;
@@ -60,6 +65,9 @@ const warnAfterMs = 10_000;
 const lastCloseMsMax = 30_000;
 const mayStay = 'could not hand over or close the member, so it may stay in the cluster';
 const noOwner = 'waiting for the process that holds the data directory to open the store';
+
+/** The open stores of this process. They exit together, so none is an heir of another. */
+const localStores = new Set<SharedBackendInit>();
 
 /** @throws QuorateError `aborted`, `directory-locked`, `version-mismatch`, and the errors of `open` */
 export async function openSharedBackend(init: SharedBackendInit): Promise<Backend> {
@@ -99,6 +107,7 @@ class Participant {
 
   constructor(init: SharedBackendInit) {
     this.#init = init;
+    localStores.add(init);
     const { ports, signal } = init;
     this.front = new SwitchingBackend(ports, {
       retire: (isRetiring) => {
@@ -183,7 +192,7 @@ class Participant {
       if (this.#left.aborted) {
         if (!ownership.needsLastClose || (await owner.dismiss())) return;
       } else await owner.listen();
-      const backend = await this.#open(ownership);
+      const backend = await this.#open(ownership, owner);
       if (backend === undefined) return;
       const unlisten = backend.onEnd((error) => {
         if (endsAll(error)) owner.announceEnd(error);
@@ -202,7 +211,7 @@ class Participant {
   }
 
   /** Opens the directory's member. Resolves to undefined if that is aborted, as by `close()`. */
-  async #open(ownership: Ownership): Promise<Backend | undefined> {
+  async #open(ownership: Ownership, owner: Owner): Promise<Backend | undefined> {
     const { name, open, directoryWaitMs = 0 } = this.#init;
     const stop = new AbortController();
     // The caller's signal applies only while the backend opens. Afterwards it would close the
@@ -210,12 +219,15 @@ class Participant {
     const signals = [this.#abandoned, this.#left.aborted ? undefined : this.#init.signal];
     const unlisten = whenFired(signals, () => stop.abort());
     try {
-      return await open({
-        name: ownership.memberName(name),
-        signal: stop.signal,
-        directoryWaitMs: Math.max(directoryWaitMs, directoryWaitMsMin),
-        history: this.#left.aborted ? undefined : this.#history.current,
-      });
+      return await open(
+        {
+          name: ownership.memberName(name),
+          signal: stop.signal,
+          directoryWaitMs: Math.max(directoryWaitMs, directoryWaitMsMin),
+          history: this.#left.aborted ? undefined : this.#history.current,
+        },
+        () => owner.visitors > this.#localVisitors,
+      );
     } catch (cause) {
       if (stop.signal.aborted) return undefined;
       if (!hasCode(cause, 'directory-locked')) throw cause;
@@ -224,6 +236,11 @@ class Participant {
     } finally {
       unlisten();
     }
+  }
+
+  get #localVisitors(): number {
+    const own = this.#init;
+    return [...localStores].filter((each) => each !== own && each.path === own.path).length;
   }
 
   #use(backend: Backend & HasHistory, owner: Pick<Backend, 'retire'>): void {
@@ -260,6 +277,7 @@ class Participant {
   async #close(): Promise<void> {
     const { directory, ports, needsLastClose } = this.#init;
     this.#unlisten();
+    localStores.delete(this.#init);
     // If the member was removed, let the session expire instead: handlers may still hold locks.
     const isRemoved = hasCode(this.#failure, 'removed-member');
     const cancel = after(ports.clock, lastCloseMsMax, () => {

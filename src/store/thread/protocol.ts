@@ -56,6 +56,8 @@ interface WorkerApi extends Calls {
   /** The signal given to `openStore` has fired. */
   abort(input: undefined): void;
   close(options: BackendCloseOptions): void;
+  /** The process is exiting, and its main thread is blocked until the worker sets this flag. */
+  exit(closed: Int32Array): void;
   /**
    * With `share`, instead of `open`: resolves when the process that runs the member has opened it.
    */

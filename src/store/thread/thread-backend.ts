@@ -2,6 +2,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { version } from '../../base/version.ts';
+import { hasCluster } from '../../cluster/has-cluster.ts';
 import type { BucketOptions } from '../../ports/bucket.ts';
 import type { Thread } from '../../ports/thread.ts';
 import type { Backend, BackendCloseOptions, BackendPorts } from '../backends/backend.ts';
@@ -11,13 +12,16 @@ import { hasCode } from '../runtime/failures.ts';
 import { ProxyBackend } from './backend-calls.ts';
 import { serveBucket, splitBucket } from './bucket-calls.ts';
 import { Channel } from './channel.ts';
+import { closeBlocking, leavesAtExit } from './process-exit.ts';
 import type { MainChannel, OpenRequest } from './protocol.ts';
 import { startRenewal } from './renewal.ts';
 
+/** @param hasHeir whether another process shares the data directory */
 export async function openThreadedBackend(
   { clock, random, logger }: BackendPorts,
   options: OpenStoreOptions,
   startThread: () => Thread,
+  hasHeir: () => boolean = () => false,
 ): Promise<Backend> {
   const request = openRequest(options);
   const { signal } = options;
@@ -28,6 +32,14 @@ export async function openThreadedBackend(
   const { channel } = member;
   channel.serve({ log: ({ level, facts: fields, message }) => logger[level](fields, message) });
   if (request.hostedBucket) serveBucket(channel, options.cluster?.bucket, clock);
+  // A bucket that the application implements runs on the main thread, which an exit blocks.
+  const needsMainThread = (request.hostedBucket?.methods.length ?? 0) > 0;
+  if (hasCluster(options) && options.cluster.role !== 'client' && !needsMainThread)
+    thread.onProcessExit?.((code) => {
+      const exit = { code, isClosing: member.isClosing, hasHeir: hasHeir() };
+      if (member.isRunning && leavesAtExit(exit))
+        closeBlocking(channel, logger, options.cluster.leaveTimeoutMs);
+    });
   const unlisten = whenFired([signal], () => channel.notify('abort', undefined));
   member.ended.addEventListener('abort', unlisten);
   const proxy = new ProxyBackend(channel, { clock, random, logger }, member.ended);
@@ -44,6 +56,10 @@ export async function openThreadedBackend(
     renewInBackground: (id, intervalMs) =>
       startRenewal(channel, { clock, sharedNowMs }, { id, intervalMs }),
     onEnd: (listener) => whenFired([member.ended], (error) => listener(error as QuorateError)),
+    retire: (isRetiring) => {
+      member.isClosing = isRetiring;
+      channel.notify('retire', isRetiring);
+    },
     close: (how) => member.close(how),
   } satisfies Partial<Backend>);
 }
@@ -52,6 +68,8 @@ export async function openThreadedBackend(
 class MemberThread {
   readonly channel: MainChannel;
   readonly ended = new CancelController();
+  /** Whether the application has begun to close the store. */
+  isClosing = false;
   readonly #thread: Thread;
   #running = true;
 
@@ -70,7 +88,12 @@ class MemberThread {
     });
   }
 
+  get isRunning(): boolean {
+    return this.#running;
+  }
+
   async close(options: BackendCloseOptions = {}): Promise<void> {
+    this.isClosing = true;
     try {
       if (this.#running) await this.channel.call('close', options);
     } finally {
