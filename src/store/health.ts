@@ -50,7 +50,8 @@ export async function healthOf(core: Core, options: CallOptions): Promise<StoreH
   const hasQuorum = ok || finding.status === 'no-space';
   if (hasQuorum || core.executor.cluster.mode !== undefined) markCaughtUp(backend);
   const isWaiting = finding.status === 'no-quorum' && caughtUp.has(backend);
-  return { ok, ready: (hasQuorum || isWaiting) && !core.tasks.draining.aborted, ...finding };
+  const isStopping = core.tasks.isStopping || core.tasks.draining.aborted;
+  return { ok, ready: (hasQuorum || isWaiting) && !isStopping, ...finding };
 }
 
 async function check(core: Core, options: CallOptions): Promise<Finding> {

@@ -48,7 +48,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   cluster: [...services, 'client'],
   store: [...services, 'etcd', 'client', 'cluster'],
   operator: [...services, 'etcd', 'client', 'store'],
-  nestjs: [...cores, 'store', 'platform'],
+  service: [...cores, 'store', 'platform'],
+  nestjs: [...cores, 'store', 'service', 'platform'],
   // The format of recordings, which replay code also reads in a browser.
   recording: ['base'],
   sim,
@@ -69,6 +70,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'store',
     'operator',
     'gossip',
+    'service',
     'nestjs',
     'platform',
     'entry-points',

@@ -3,7 +3,7 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { namedKey } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { checkWork } from '../runtime/task-tracker.ts';
+import { checkWork, isClosingError } from '../runtime/task-tracker.ts';
 import { acquire, type Held, type HeldLock } from './lock.ts';
 
 const isEndless = true;
@@ -37,15 +37,20 @@ export function lead<Result>(
     checkOptions(options, { signal: 'signal' }, core.isStrict);
     checkWork(work);
     const key = namedKey('lead', name);
+    const { tasks } = core;
     for (;;) {
+      // Rejecting now could end the process while the application still closes its dependencies.
+      if (tasks.interrupted.aborted) await tasks.untilEnding(options.signal);
       const held = await campaign(core, key, options.signal);
       try {
-        core.tasks.throwIfEnding();
-        const result = await work(held);
+        tasks.throwIfEnding();
+        if (tasks.interrupted.aborted) continue;
+        const result = await tasks.whileLeading(() => work(held));
         if (!held.lost) return result;
       } catch (err) {
         // A fenced write can fail before the session notices that its lease was revoked.
         await held.release();
+        if (tasks.interrupted.aborted && !tasks.ending.aborted && isClosingError(err)) continue;
         if (!held.lost) throw err;
         core.logger.info(
           { err, name },

@@ -210,7 +210,10 @@ class Hold implements HeldLock {
     this.#core = core;
     this.#place = place;
     withSignal(this, this.#lazy);
-    this.#unlisten = whenFired([place.session.lost, core.tasks.ending, signal], (reason) =>
+    const { ending, interrupted } = core.tasks;
+    // A lock that a shutdown hook takes is not one of the handlers that were interrupted before it.
+    const interruption = interrupted.aborted ? undefined : interrupted;
+    this.#unlisten = whenFired([place.session.lost, ending, interruption, signal], (reason) =>
       this.#lazy.abort(() => reason),
     );
   }

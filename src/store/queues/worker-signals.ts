@@ -30,7 +30,7 @@ export function workerSignals(
   const isDrainEnding = (): boolean =>
     quit.aborted && clock.monotonicMs() >= Math.min(halfwayMs, tasks.drainHalfwayMs);
   const listeners = [
-    whenFired([tasks.ending], stopNow),
+    whenFired([tasks.ending, tasks.interrupted], stopNow),
     whenFired([tasks.draining], (reason) => quit.fire(reason)),
     whenFired([signal], (cause) => {
       const reason = aborted(cause);

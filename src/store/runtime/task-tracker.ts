@@ -1,5 +1,5 @@
 /** Tracks the handlers that the store runs, so that `close()` can stop them and wait for them. */
-import { CancelController } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from './deadline.ts';
 import { hasCode, ownCauseOf } from './failures.ts';
@@ -12,6 +12,11 @@ export function checkWork(work: unknown): void {
   throw new QuorateError('invalid-config', `the handler must be a function, not ${typeof work}`);
 }
 
+/** Whether the store's shutdown has caused an error, directly or through a handler's signal. */
+export function isClosingError(error: unknown): boolean {
+  return hasCode(error, 'closing') || hasCode(ownCauseOf(error), 'closing');
+}
+
 const voteCheckMs = 50;
 
 export class TaskTracker {
@@ -19,12 +24,19 @@ export class TaskTracker {
   readonly draining = new CancelController();
   /** Fires after the drain, and aborts all handlers. No handler starts after that. */
   readonly ending = new CancelController();
+  /** Aborts the handlers that are running, before `ending`. The application can still take locks after it. */
+  readonly interrupted = new CancelController();
+  /** The application is shutting down, so it should get no traffic, although its workers may still run. */
+  isStopping = false;
   /** When half of the drain has passed, on the monotonic clock. */
   drainHalfwayMs = Number.POSITIVE_INFINITY;
   readonly #client: RetryingClient;
   #running = 0;
   /** The running tasks that end by themselves once the store drains. */
   #finite = 0;
+  /** The running handlers of endless tasks. */
+  #leading = 0;
+  readonly #handlersEnded = new CancelController();
   readonly #drained = new CancelController();
   readonly #handBacks = new Set<() => Promise<unknown>>();
   readonly #idle = new CancelController();
@@ -55,8 +67,7 @@ export class TaskTracker {
       const fail = (error: unknown): void => {
         done();
         if (error === abandoned) return;
-        if (!hasCode(error, 'closing') && !hasCode(ownCauseOf(error), 'closing'))
-          return reject(error);
+        if (!isClosingError(error)) return reject(error);
         promise.catch(() => {});
         this.#deliver(() => reject(error), isEndless);
       };
@@ -114,6 +125,35 @@ export class TaskTracker {
 
   #finiteEnded(): void {
     if (--this.#finite === 0 && this.draining.aborted) this.#drained.fire(undefined);
+    this.#checkHandlers();
+  }
+
+  /** Runs the handler of an endless task, so that {@link TaskTracker.interrupt} waits for it. */
+  async whileLeading<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    this.#leading++;
+    try {
+      return await work();
+    } finally {
+      this.#leading--;
+      this.#checkHandlers();
+    }
+  }
+
+  #checkHandlers(): void {
+    if (this.interrupted.aborted && this.#finite + this.#leading <= 0)
+      this.#handlersEnded.fire(undefined);
+  }
+
+  /** Signals the running handlers, and resolves when they have ended or the store has closed. */
+  interrupt(): Promise<unknown> {
+    this.interrupted.fire(new QuorateError('closing', 'the store is closing'));
+    this.#checkHandlers();
+    return new Promise((resolve) => whenFired([this.#handlersEnded, this.#client.closed], resolve));
+  }
+
+  /** Resolves when the store ends its handlers, or the signal fires. */
+  untilEnding(signal: CancelSignal | undefined): Promise<unknown> {
+    return new Promise((resolve) => whenFired([this.ending, signal], resolve));
   }
 
   /** Call it right before a handler. @throws QuorateError `closing` */

@@ -59,7 +59,9 @@ export class Schedule {
     const times = new Timetable(cron, timeZone);
     this.#job = { name, times, work, missed, attempts, timeoutMs, pushIds };
     this.#register();
-    const unlisten = whenFired([signal, core.tasks.ending], (reason) => this.#ending.abort(reason));
+    const unlisten = whenFired([signal, core.tasks.ending, core.tasks.interrupted], (reason) =>
+      this.#ending.abort(reason),
+    );
     const unlistenDrain = whenFired([core.tasks.draining], () => this.#stopIfDrained());
     const task = {
       action: 'run the schedule of a job',

@@ -1,0 +1,55 @@
+/** Follows the requests in flight on an application's HTTP server, for its shutdown. */
+import type { Server, ServerResponse } from 'node:http';
+import { ChurnMap } from '../../base/churn-map.ts';
+
+const checkEveryMs = 25;
+
+export class OpenRequests {
+  readonly #open = new ChurnMap<ServerResponse, ServerResponse>();
+
+  /** @param server also an HTTPS or HTTP/2 server */
+  follow(server: Pick<Server, 'prependListener'>): void {
+    server.prependListener('request', (_: unknown, response: ServerResponse) => {
+      this.#open.set(response, response);
+      response.once('close', () => this.#open.take(response));
+    });
+  }
+
+  /** Resolves when only event streams remain, which may never end. */
+  answered(): Promise<void> {
+    return this.#until(() => this.#open.values().every(isEventStream));
+  }
+
+  /** Resolves when no response is open. */
+  ended(): Promise<void> {
+    return this.#until(() => this.#open.size === 0);
+  }
+
+  /** Their clients reconnect, to another replica. */
+  cutEventStreams(): void {
+    for (const response of this.#open.values().filter(isEventStream)) response.destroy();
+  }
+
+  /** Tells the clients not to reuse the connections of the requests in flight. */
+  endKeepAlive(): void {
+    for (const response of this.#open.values())
+      if (!response.headersSent) response.setHeader('connection', 'close');
+  }
+
+  /** Polls, because no event says that a response has become a stream. It keeps no process alive. */
+  #until(isDone: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const check = (): void => {
+        if (isDone()) resolve();
+        else setTimeout(check, checkEveryMs).unref();
+      };
+      check();
+    });
+  }
+}
+
+/** Node may not keep the headers that were passed to `writeHead()`, so the request's count too. */
+function isEventStream(response: ServerResponse): boolean {
+  const type = response.getHeader('content-type') ?? response.req?.headers.accept;
+  return response.headersSent && /^text\/event-stream/i.test(String(type));
+}

@@ -1,0 +1,79 @@
+/** The HTTP server of a service. It answers the probes itself, and passes other requests to the application. */
+import { CancelController } from '../base/cancel-signal.ts';
+import { OpenRequests } from '../platform/http/open-requests.ts';
+import {
+  createServer,
+  type IncomingMessage,
+  type ServerResponse,
+  sharesPort,
+} from '../platform/http/service-server.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Logger } from '../ports/logger.ts';
+import { sleep } from '../ports/sleep.ts';
+import type { Store } from '../store/store.ts';
+
+/** Handles a request: an Express application, Fastify's `app.routing`, or a function. */
+export type ServiceListener = (request: IncomingMessage, response: ServerResponse) => unknown;
+
+const notFound: ServiceListener = (_, response) => response.writeHead(404).end();
+
+/** How long a request waits for the start, where no readiness probe keeps it away. */
+const heldMsMax = 10_000;
+
+export class FrontDoor {
+  readonly requests = new OpenRequests();
+  readonly server = createServer((request, response) => void this.#answer(request, response));
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #startEnded = new CancelController();
+  #application: { readonly store: Store; readonly listener: ServiceListener } | undefined;
+  #isClosing = false;
+
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.requests.follow(this.server);
+  }
+
+  /** Until this call, the service is alive but not ready. */
+  open(store: Store, listener: ServiceListener = notFound): void {
+    this.#application = { store, listener };
+    this.#startEnded.fire(undefined);
+  }
+
+  /** Accepts no new connection. Requests in flight go on. */
+  close(): void {
+    this.#isClosing = true;
+    this.#startEnded.fire(undefined);
+    this.requests.endKeepAlive();
+    if (this.server.listening) this.server.close();
+  }
+
+  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const [path] = (request.url ?? '').split('?', 1);
+    const isProbe = path === '/livez' || path === '/readyz';
+    if (!this.#startEnded.aborted && !isProbe && sharesPort())
+      await sleep(this.#clock, heldMsMax, [this.#startEnded]);
+    const application = this.#application;
+    if (this.#isClosing) response.setHeader('connection', 'close');
+    try {
+      if (path === '/livez') response.end();
+      else if (application === undefined) response.writeHead(503).end();
+      else if (path !== '/readyz') await application.listener(request, response);
+      else response.writeHead((await application.store.health()).ready ? 200 : 503).end();
+    } catch (err) {
+      this.#logger.error({ err, method: request.method, path }, 'the request listener failed');
+      if (!response.headersSent) fail(response, err);
+      else if (!response.writableEnded) response.destroy();
+    }
+  }
+}
+
+function fail(response: ServerResponse, error: unknown): void {
+  // The headers so far describe a body that will not come.
+  for (const name of response.getHeaderNames())
+    if (name !== 'connection') response.removeHeader(name);
+  const { name, code, retryable } = Object(error);
+  const isUnavailable = name === 'QuorateError' && (retryable === true || code === 'closing');
+  response.writeHead(isUnavailable ? 503 : 500).end();
+}

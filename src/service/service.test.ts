@@ -1,0 +1,193 @@
+/** A service in this process, with a store in memory and a process that only records its exit. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { QuorateError } from '../base/errors.ts';
+import { NodeClock } from '../platform/node-clock.ts';
+import { silentLogger } from '../ports/logger.ts';
+import { memoryStore } from '../store.ts';
+import { deadlinesOf, exitAfterMs } from './deadlines.ts';
+import { type ServiceOptions, serviceSettings } from './options.ts';
+import { Service, type ServiceContext, type StartService } from './service.ts';
+
+const forever = () => new Promise<never>(() => {});
+const store = { name: 'a', dataDir: 'unused' };
+
+function run(start: StartService, options: Partial<ServiceOptions> = {}, leaveMs = 60_000) {
+  const opened = memoryStore();
+  const listeners = new Map<string, (value: never) => void>();
+  const on = (event: string) => (listener: (value: never) => void) => {
+    listeners.set(event, listener);
+    return () => void listeners.delete(event);
+  };
+  let exit!: (code: number) => void;
+  const exited = new Promise<number>((resolve) => {
+    exit = resolve;
+  });
+  let entered!: (context: ServiceContext) => void;
+  const context = new Promise<ServiceContext>((resolve) => {
+    entered = resolve;
+  });
+  const host = { onStopSignal: on('signal'), onUncaught: on('uncaught'), exit };
+  const ports = {
+    clock: new NodeClock(),
+    logger: silentLogger,
+    host,
+    openStore: async () => opened,
+  };
+  const settings = serviceSettings({ store, host: '127.0.0.1', port: '0', ...options });
+  const deadlines = { ...settings.deadlines, hooksMs: 50, leaveMs };
+  const running = new Service(ports, { ...settings, deadlines }).run((given) => {
+    entered(given);
+    return start(given);
+  });
+  const emit = (event: string) => listeners.get(event)?.(undefined as never);
+  onTestFinished(() => emit('signal'));
+  async function statusOf(path: string): Promise<number | undefined> {
+    const address = (await context).server.address()!;
+    const to =
+      typeof address === 'string'
+        ? { socketPath: address }
+        : { host: '127.0.0.1', port: address.port };
+    return new Promise((resolve, reject) => {
+      get({ ...to, path, agent: false }, (response) => resolve(response.resume().statusCode)).on(
+        'error',
+        reject,
+      );
+    });
+  }
+  return { store: opened, running, exited, context, listeners, emit, statusOf };
+}
+
+const paths = ['/livez', '/readyz?full', '/'];
+
+test('is alive but not ready during its callback, which a signal does not wait for', async () => {
+  const service = run(forever, { drainMs: Infinity });
+  expect(await Promise.all(paths.map(service.statusOf))).toEqual([200, 503, 503]);
+  service.emit('signal');
+  expect(await service.exited).toBe(0);
+  expect((await service.context).signal.aborted).toBe(true);
+  await service.store.closed;
+});
+
+test('a worker answers the probes on a socket path, and stops at its own signal', async (context) => {
+  context.skip(process.platform === 'win32', 'Windows has no socket files');
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const stop = new AbortController();
+  const service = run(() => {}, {
+    port: join(folder, 'http'),
+    store: { ...store, signal: stop.signal },
+  });
+  await service.running;
+  expect(await Promise.all(paths.map(service.statusOf))).toEqual([200, 200, 404]);
+  stop.abort();
+  expect(await service.exited).toBe(0);
+});
+
+test('a listener that fails gets a response, and a closed store ends the process', async () => {
+  const service = run(() => async ({ url }) => {
+    throw url === '/bug' ? new Error('a bug') : new QuorateError('no-leader', 'no leader');
+  });
+  await service.running;
+  expect(await Promise.all(['/bug', '/'].map(service.statusOf))).toEqual([500, 503]);
+  await service.store.close();
+  expect(await service.exited).toBe(1);
+});
+
+test.each<[RegExp, StartService, Partial<ServiceOptions>]>([
+  [/no database/, () => Promise.reject(new Error('no database')), {}],
+  [/must be a request listener/, () => ({}) as never, {}],
+  [/port is undefined/, () => () => {}, { port: undefined }],
+])('a failed start closes everything and rejects with %s', async (message, start, options) => {
+  const hook = vi.fn();
+  const service = run((context) => {
+    context.onClose(hook);
+    return start(context);
+  }, options);
+  await expect(service.running).rejects.toThrow(message);
+  await service.store.closed;
+  expect(hook).toHaveBeenCalledOnce();
+  expect([service.listeners.size, (await service.context).server.listening]).toEqual([0, false]);
+});
+
+test('the vote goes first, then the handlers, the hooks in reverse order, and the store', async () => {
+  const events: string[] = [];
+  const untilSignal = (name: string) => (held: { signal: AbortSignal }) =>
+    new Promise((_, reject) => {
+      events.push('started');
+      held.signal.onabort = () => {
+        events.push(name);
+        setImmediate(() => reject(held.signal.reason));
+      };
+    });
+  const service = run(
+    ({ store, onClose }) => {
+      const stop = new AbortController();
+      const leading = store.lead('a', untilSignal('leader'), { signal: stop.signal });
+      void store.lock('b', untilSignal('holder'));
+      onClose(() => store.lock('c', ({ signal }) => events.push(`first hook ${signal.aborted}`)));
+      onClose(() => {
+        stop.abort();
+        return leading.catch(({ code }) => events.push(`second hook ${code}`));
+      });
+    },
+    { drainMs: 10 },
+  );
+  Object.assign(service.store.core, { leavesCluster: true });
+  vi.spyOn(service.store.core.client.backend, 'retire').mockImplementationOnce(
+    () => void events.push('retired'),
+  );
+  await expect.poll(() => events).toEqual(['started', 'started']);
+  service.emit('signal');
+  service.emit('signal');
+  expect(await service.exited).toBe(0);
+  expect(events.slice(2)).toEqual([
+    'retired',
+    'leader',
+    'holder',
+    'second hook aborted',
+    'first hook false',
+  ]);
+});
+
+test('an uncaught error does not stop the shutdown, but fails it', async () => {
+  const service = run(({ onClose }) => onClose(() => service.emit('uncaught')));
+  await service.running;
+  service.emit('signal');
+  expect(await service.exited).toBe(1);
+  await service.store.closed;
+});
+
+test('exits at its deadline if the store does not close', async () => {
+  const service = run(() => {}, { drainMs: 0, graceMs: 0 }, 10);
+  await service.running;
+  const close = vi.spyOn(service.store, 'close').mockImplementation(forever);
+  service.emit('signal');
+  expect(await service.exited).toBe(1);
+  close.mockRestore();
+  await service.store.close();
+});
+
+test('the shutdown fits in 30 s, unless a longer drain or leave extends it', () => {
+  const stated = [{}, { drainMs: 60_000 }, { leaveTimeoutMs: 60_000 }];
+  expect(stated.map((each) => exitAfterMs(deadlinesOf(each)))).toEqual([29_000, 79_000, 79_000]);
+  const cluster = { bucket: 'b', recover: 'manual', leaveTimeoutMs: 60_000 } as const;
+  expect(serviceSettings({ store: { cluster } })).toMatchObject({
+    store: { historyMs: 300_000 },
+    deadlines: { leaveMs: 62_000 },
+  });
+});
+
+test.each<[object, RegExp]>([
+  [{ store: { cluster: { bucket: 'b' } } }, /`cluster.recover` is required/],
+  [{}, /store is undefined/],
+  [{ store, port: '' }, /port is ""/],
+  [{ store, port: '70000' }, /port is 70000/],
+  [{ store, drainMs: -1 }, /drainMs is -1/],
+  [{ store, dataDir: 'a' }, /unknown option `dataDir`/],
+])('rejects the options %j', (options, message) => {
+  expect(() => serviceSettings(options as ServiceOptions)).toThrow(message);
+});
