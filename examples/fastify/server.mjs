@@ -3,57 +3,58 @@ import cookie from '@fastify/cookie';
 import session from '@fastify/session';
 import Fastify from 'fastify';
 import { localSessions } from 'quorate/express-session';
-import { openStore } from 'quorate/store';
+import { runService } from 'quorate/service';
 
-const store = await openStore({
-  dataDir: process.env.DATA_DIR ?? './data',
-  cluster: { bucket: process.env.STORE_BUCKET ?? './bucket' },
-  ...JSON.parse(process.env.FLEET ?? '{}'),
-});
+const options = {
+  port: process.env.PORT ?? 3000,
+  host: process.env.HOST ?? '127.0.0.1',
+  store: {
+    dataDir: process.env.DATA_DIR ?? './data',
+    cluster: { bucket: process.env.STORE_BUCKET ?? './bucket', recover: 'auto' },
+    ...JSON.parse(process.env.FLEET ?? '{}'),
+  },
+};
 
 /** Replace this stub with a call to your payment provider. */
 async function chargeAtBank(order, { idempotencyKey }) {
   console.log(`charging order ${order} with idempotency key ${idempotencyKey}`);
 }
 
-const app = Fastify();
-// The limiter and the sessions answer inside this process, also while the store is down.
-const visitors = store.limiter('visitors', { points: 100, perMs: 60_000 });
-app.addHook('onRequest', async (request, reply) => {
-  if (request.url === '/ready') return;
-  const { allowed, retryAfterMs } = await visitors.take(request.ip);
-  if (allowed) return;
-  reply.header('retry-after', Math.ceil(retryAfterMs / 1000));
-  return reply.code(429).send({ error: 'too many requests' });
-});
-await app.register(cookie);
-await app.register(
-  localSessions(session, store, {
-    // The longest that a revoked session can still be read.
-    staleMs: 60_000,
-    secret: process.env.SESSION_SECRET ?? 'a secret for use on this machine only',
-    cookie: { secure: 'auto' },
-    saveUninitialized: false,
-  }),
-);
-app.addHook('onClose', () => store.close());
-
-app.get('/ready', async (_, reply) => reply.code((await store.health()).ready ? 200 : 503).send());
-app.get('/orders/last', async (request) => ({ order: request.session.lastOrder ?? null }));
-app.post('/orders/:id/charge', (request) => {
-  const { id } = request.params;
-  request.session.lastOrder = id;
-  return store.once(`charge/${id}`, async () => {
-    // After a crash here the handler runs again. The key lets the bank recognize the repeat.
-    await chargeAtBank(id, { idempotencyKey: `charge/${id}` });
-    const receipt = await store.counter('receipts').add();
-    return { order: id, receipt };
+await runService(options, async ({ store, server, onClose }) => {
+  const app = Fastify();
+  onClose(() => app.close());
+  // The limiter and the sessions answer inside this process, also while the store is down.
+  const visitors = store.limiter('visitors', { points: 100, perMs: 60_000 });
+  app.addHook('onRequest', async (request, reply) => {
+    const { allowed, retryAfterMs } = await visitors.take(request.ip);
+    if (allowed) return;
+    reply.header('retry-after', Math.ceil(retryAfterMs / 1000));
+    return reply.code(429).send({ error: 'too many requests' });
   });
-});
+  await app.register(cookie);
+  await app.register(
+    localSessions(session, store, {
+      // The longest that a revoked session can still be read.
+      staleMs: 60_000,
+      secret: process.env.SESSION_SECRET ?? 'a secret for use on this machine only',
+      cookie: { secure: 'auto' },
+      saveUninitialized: false,
+    }),
+  );
 
-await app.listen({ port: Number(process.env.PORT ?? 3000), host: process.env.HOST ?? '127.0.0.1' });
-console.log(`listening on port ${app.server.address().port}`);
-for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => void app.close());
-// If the store closes by itself, exit, so that the platform restarts the process.
-await store.closed;
-if (app.server.listening) process.exit(1);
+  app.get('/orders/last', async (request) => ({ order: request.session.lastOrder ?? null }));
+  app.post('/orders/:id/charge', (request) => {
+    const { id } = request.params;
+    request.session.lastOrder = id;
+    return store.once(`charge/${id}`, async () => {
+      // After a crash here the handler runs again. The key lets the bank recognize the repeat.
+      await chargeAtBank(id, { idempotencyKey: `charge/${id}` });
+      const receipt = await store.counter('receipts').add();
+      return { order: id, receipt };
+    });
+  });
+
+  await app.ready();
+  console.log(`listening on port ${server.address().port}`);
+  return app.routing;
+});

@@ -1,5 +1,5 @@
 /** One store per process. A global survives Next's hot reloads and is shared by all its bundles. */
-import { openStore } from 'quorate/store';
+import { runService } from 'quorate/service';
 
 /** @returns {Promise<import('quorate/store').Store>} */
 export function sharedStore() {
@@ -7,23 +7,20 @@ export function sharedStore() {
   return globalThis.sharedStore;
 }
 
-async function open() {
-  const opening = openStore({
-    dataDir: process.env.DATA_DIR ?? './data',
-    cluster: { bucket: process.env.STORE_BUCKET ?? './bucket' },
-    ...JSON.parse(process.env.FLEET ?? '{}'),
-  });
-  // Next exits without waiting for these handlers, unless NEXT_MANUAL_SIG_HANDLE is set.
-  let exitCode = 1;
-  for (const signal of ['SIGTERM', 'SIGINT']) {
-    process.once(signal, async () => {
-      exitCode = 0;
-      await (await opening).close();
+/** Next runs the HTTP server, so there is no `port`. Set NEXT_MANUAL_SIG_HANDLE, or Next exits before jobs drain. */
+function open() {
+  const { cluster, ...fleet } = JSON.parse(process.env.FLEET ?? '{}');
+  const options = {
+    store: {
+      dataDir: process.env.DATA_DIR ?? './data',
+      cluster: { bucket: process.env.STORE_BUCKET ?? './bucket', recover: 'auto', ...cluster },
+      ...fleet,
+    },
+  };
+  return new Promise((resolve) => {
+    runService(options, ({ store }) => resolve(store)).catch((error) => {
+      console.error(error);
+      process.exit(1); // so that the platform restarts the process
     });
-  }
-  // Also exit if the store fails to open or closes by itself, so that the platform restarts it.
-  void opening
-    .then((store) => store.closed.then(() => store.close()), console.error)
-    .finally(() => process.exit(exitCode));
-  return opening;
+  });
 }

@@ -8,7 +8,7 @@ module.exports = {
       instances: 3,
       listen_timeout: 30_000,
       // The default of 1.6 s is too short to finish requests and close the store.
-      kill_timeout: 20_000,
+      kill_timeout: 30_000,
     },
   ],
 };

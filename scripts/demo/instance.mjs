@@ -68,7 +68,7 @@ export class Instance {
     }, stopMsMax);
     // Closing the IPC channel stops the shop gracefully, even on Windows, where SIGTERM kills it.
     if (this.#child.connected) this.#child.disconnect();
-    // Until its store is open, the process does not handle `disconnect`.
+    // Until its modules have loaded, the process does not handle `disconnect`.
     if (this.port === 0) this.#child.kill('SIGTERM');
     await this.exited;
     clearTimeout(timer);

@@ -22,45 +22,30 @@ const dataDir = '/tmp/quorate';
 const bucketDir = '/bucket';
 const graceSeconds = 60;
 const graceComment =
-  'Covers requests (10 s), drainMs (10 s), graceMs (5 s) and cluster.leaveTimeoutMs (20 s).';
+  'runService() exits within 30 s. Raise this with drainMs or cluster.leaveTimeoutMs.';
 const commandComment = 'Runs node directly, because npm or a shell may not pass SIGTERM on.';
 
 /** Sample application code that the Compose and Kubernetes files expect, formatted as a comment. */
 function codeComment(script: string, placement: 'detected' | 'downward-api'): string {
   const isPlaced = placement === 'downward-api';
-  const code = `import { once } from 'node:events';
-import { createServer } from 'node:http';
-import { env } from 'node:process';
-import { openStore } from 'quorate/store';
+  const code = `import { env } from 'node:process';
+import { runService } from 'quorate/service';
 
-let store;
-const opening = new AbortController();
-const stopping = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')]);
-void stopping.then(() => store ?? opening.abort());
-// Listen first: opening may wait for a recovery, and a liveness probe must not interrupt that.
-const server = createServer(async (request, response) => {
-  if (request.url === '/livez') return response.end();
-  if (store === undefined) return response.writeHead(503).end();
-  if (request.url !== '/readyz') return response.end('your application');
-  response.writeHead((await store.health()).ready ? 200 : 503).end();
-}).listen(env.PORT);
-store = await openStore({
-  dataDir: env.STORE_DATA_DIR,
-  secret: env.STORE_SECRET,${isPlaced ? '\n  advertise: env.POD_IP,' : ''}
-  cluster: {
-    bucket: env.STORE_BUCKET,
-    recover: 'auto',${isPlaced ? '\n    host: env.NODE_NAME,\n    zone: env.ZONE,' : ''}
+// Answers /livez and /readyz, shuts down on SIGTERM, and exits if the store stops.
+await runService({
+  port: env.PORT,
+  store: {
+    dataDir: env.STORE_DATA_DIR,
+    secret: env.STORE_SECRET,${isPlaced ? '\n    advertise: env.POD_IP,' : ''}
+    cluster: {
+      bucket: env.STORE_BUCKET,
+      recover: 'auto',${isPlaced ? '\n      host: env.NODE_NAME,\n      zone: env.ZONE,' : ''}
+    },
   },
-  historyMs: 300_000,
-  signal: opening.signal,
-}).catch((error) => (opening.signal.aborted ? process.exit(0) : Promise.reject(error)));
-
-// A store that has closed by itself stays closed, so exit and let the platform restart the process.
-const exitCode = await Promise.race([stopping.then(() => 0), store.closed.then(() => 1)]);
-setTimeout(() => server.closeAllConnections(), 10_000).unref();
-await once(server.close(), 'close');
-await store.close({ drainMs: 10_000 });
-process.exit(exitCode);`;
+}, async ({ store, server, signal, onClose }) => {
+  // Start your workers here, and return a request listener, such as an Express application.
+  return (request, response) => response.end('your application');
+});`;
   const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
   return `# With recover: 'auto', the store returns by itself after losing most replicas' data. That may lose the last second of
 # writes unless you await store.flush(), and a bucket outage of over about 20 s pauses the store.

@@ -1,15 +1,13 @@
 /** The files of `quorate init --app` have the settings that deploys without volumes depend on. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { clusterSettings } from '../cluster/options.ts';
+import { deadlinesOf, exitAfterMs } from '../service/deadlines.ts';
 import { initCommand } from './init.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
 const bucket = 's3://my-bucket/shop';
-const { leaveTimeoutMs } = clusterSettings({ dataDir: '.', cluster: { bucket } }, 'host');
-/** The longest shutdown: finishing requests, `drainMs`, `graceMs` and leaving the cluster. */
-const shutdownSeconds = 10 + 10 + 5 + leaveTimeoutMs / 1000;
+const shutdownSeconds = exitAfterMs(deadlinesOf({})) / 1000;
 
 async function printed(...args: string[]): Promise<string> {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});

@@ -53,9 +53,9 @@ test("the printed Deployment's pods survive a deploy, and the logged restore com
   // A pod has a network of its own, but here both listeners stay on loopback. Without automatic
   // recovery, the pods wait for the operator.
   const onLoopback = sample
-    .replace('listen(env.PORT)', "listen(env.PORT, '127.0.0.1')")
+    .replace('runService({', "runService({ host: '127.0.0.1',")
     .replace('advertise:', "listen: '127.0.0.1:0', advertise:")
-    .replace("recover: 'auto',", '');
+    .replace("recover: 'auto',", "recover: 'manual',");
   shell.write('server.mjs', onLoopback);
   const env = { STORE_BUCKET: shell.path("the shop's bucket"), STORE_SECRET: 'a secret\n' };
   const start = async () => {

@@ -31,6 +31,7 @@ export async function runnable(example: string): Promise<string> {
       "listen: '127.0.0.1:0', cluster: { bucket: './bucket'",
     )
     .replace(address, (each) => `127.0.0.1:${ports.get(each)}`)
+    .replace(/\bport: 8080\b/g, "host: '127.0.0.1', port: 0")
     .replace(/\.listen\(\d+[^)]*\)/g, ".listen(0, '127.0.0.1')");
   return (await transformWithOxc(local, 'example.ts')).code;
 }
