@@ -9,6 +9,7 @@ import {
   registeredQueue,
   registrationsToken,
 } from './nestjs/queues.ts';
+import { guarded } from './nestjs/signals.ts';
 import { closeStores, tracked } from './nestjs/stores.ts';
 import { checkNumber } from './store/check-number.ts';
 import {
@@ -224,7 +225,9 @@ async function storeOf(options: QuorateModuleOptions, cancel: AbortController) {
     return store;
   }
   const logger = given.logger ?? new (nest('common').Logger)('Quorate');
-  return isRemote(given) ? connectStore({ ...given, logger }) : embed({ ...given, logger }, cancel);
+  if (isRemote(given)) return connectStore({ ...given, logger });
+  const stated = { drainMs, graceMs, leaveTimeoutMs: Number(given.cluster?.leaveTimeoutMs) || 0 };
+  return guarded(() => embed({ ...given, logger }, cancel), cancel, stated);
 }
 
 function embed(options: Embedded, cancel: AbortController): Promise<Store> {

@@ -1,18 +1,20 @@
 /** Starts an application's workers, drains them, and closes its store. */
 
-import { CancelController } from '../base/cancel-signal.ts';
 import type { QuorateError } from '../base/errors.ts';
+import { OpenRequests } from '../platform/http/open-requests.ts';
 import { NodeClock } from '../platform/node-clock.ts';
-import { endOfTurn, sleep } from '../ports/sleep.ts';
-import { graceMsDefault } from '../store/closing.ts';
+import { after, endOfTurn } from '../ports/sleep.ts';
+import { closeAfterMs, type Deadlines, deadlinesOf } from '../service/deadlines.ts';
+import { Shutdown } from '../service/shutdown.ts';
 import type { Store } from '../store/store.ts';
-import type { Modules } from './nest.ts';
+import { httpServerOf, type Modules } from './nest.ts';
 import { findProcessors, type ProcessorOptions } from './processors.ts';
 import { registeredQueue } from './queues.ts';
+import { type Application, applications } from './signals.ts';
 
 /** How the module shuts down. */
 export interface ShutdownOptions {
-  /** How long running work may go on at shutdown before it is signalled. Default 10,000. */
+  /** How long requests and running work may go on at shutdown before it is signalled. Default 10,000. */
   readonly drainMs?: number;
   /** How long to wait for handlers after their signal. Default 5,000. */
   readonly graceMs?: number;
@@ -20,49 +22,80 @@ export interface ShutdownOptions {
   readonly onStopped?: (error: QuorateError) => void;
 }
 
-export class Lifecycle {
+export class Lifecycle implements Application {
   /** For the first module and the last. Nest 10 stops them in that order, and later versions in reverse. */
   readonly hooks = {
     onApplicationBootstrap: onSecondCall(() => this.#start()),
-    onModuleDestroy: () => this.#drain(),
-    onApplicationShutdown: onSecondCall(() => this.#close()),
+    onModuleDestroy: () => this.#stopWork(this.#deadlines),
+    onApplicationShutdown: onSecondCall(() => this.#shutdown.close()),
   };
   readonly #store: Store;
   readonly #modules: Modules;
-  readonly #drainMs: number;
-  #graceMs: number;
+  readonly #options: ShutdownOptions;
   /** Not the store's clock, which stands still in `memoryStore()`. */
   readonly #clock = new NodeClock();
+  readonly #shutdown: Shutdown;
+  readonly #requests = new OpenRequests();
   readonly #stop = new AbortController();
   readonly #onStopped: (error: QuorateError) => void;
   /** The listeners that are running. `work()` does not wait for them, but they use providers. */
   readonly #listeners = new Set<Promise<unknown>>();
-  #draining: Promise<void> | undefined;
-  #workers: readonly { readonly ended: Promise<void>; readonly drainMs: number }[] = [];
+  /** Undefined until the application has started. */
+  #workers: readonly { readonly ended: Promise<void>; readonly drainMs: number }[] | undefined;
 
   constructor(store: Store, modules: Modules, options: ShutdownOptions) {
-    const {
-      drainMs = 10_000,
-      graceMs = graceMsDefault,
-      onStopped = () => process.exit(1),
-    } = options;
+    const { onStopped = () => process.exit(1) } = options;
     this.#store = store;
     this.#modules = modules;
-    this.#drainMs = drainMs;
-    this.#graceMs = graceMs;
+    this.#options = options;
     this.#onStopped = onStopped;
+    this.#shutdown = new Shutdown(store, this.#clock, deadlinesOf(options));
+    applications.set(store, this);
     void store.closed.then(() => {
-      if (store.stoppedBy !== undefined && !this.#stop.signal.aborted) onStopped(store.stoppedBy);
+      if (store.stoppedBy !== undefined && !this.#shutdown.hasBegun) onStopped(store.stoppedBy);
     });
+  }
+
+  get drainMs(): number {
+    const own = (this.#workers ?? []).map((each) => each.drainMs);
+    return Math.max(deadlinesOf(this.#options).drainMs, ...own);
+  }
+
+  retire(): void {
+    this.#shutdown.retire();
+  }
+
+  stopWorkNow(): void {
+    if (this.#shutdown.hasBegun) return;
+    // An application that has not started has no requests that still need the store.
+    if (this.#workers === undefined) void this.shutDown();
+    else void this.#stopWork({ ...this.#deadlines, drainMs: 0 });
+  }
+
+  async shutDown(): Promise<void> {
+    const drainMs = this.#workers === undefined ? 0 : this.drainMs;
+    await this.#stopWork({ ...this.#deadlines, drainMs });
+    await this.#shutdown.tryClose();
+  }
+
+  /** Nest's hooks can use the store, so a short `drainMs` leaves them more time, not less. */
+  get #deadlines(): Deadlines {
+    const stated = deadlinesOf({ ...this.#options, drainMs: this.drainMs });
+    const { drainMs, graceMs } = stated;
+    const spareMs = closeAfterMs(deadlinesOf({})) - drainMs - graceMs;
+    return { ...stated, hooksMs: Math.max(stated.hooksMs, spareMs) };
   }
 
   /** @throws QuorateError `invalid-config` */
   async #start(): Promise<void> {
+    if (this.#shutdown.hasBegun) return;
+    const server = httpServerOf(this.#modules);
+    if (server !== undefined) this.#requests.follow(server);
     try {
       await this.#startWorkers();
     } catch (error) {
       // Nest calls no hook after a failed start, and an open member would stay in its cluster.
-      await this.#giveUp();
+      await this.shutDown();
       throw error;
     }
   }
@@ -74,7 +107,7 @@ export class Lifecycle {
       queue: registeredQueue(store, this.#modules, processor.name),
     }));
     this.#workers = planned.map(({ name, queue, handler, options }) => {
-      const drainMs = options.drainMs ?? this.#drainMs;
+      const drainMs = options.drainMs ?? deadlinesOf(this.#options).drainMs;
       const own = { ...this.#withTrackedListeners(options), drainMs, signal: this.#stop.signal };
       const ended = queue.work(handler, own).catch((err: unknown) => {
         store.core.logger.error({ err, queue: name }, 'a processor cannot run');
@@ -86,8 +119,8 @@ export class Lifecycle {
     // `work()` rejects invalid options at once, and those that the cluster lacks once it responds.
     await Promise.race([ended, endOfTurn(this.#clock)]);
     void ended.catch(async (error: QuorateError) => {
-      if (this.#stop.signal.aborted || store.core.tasks.ending.aborted) return;
-      await this.#giveUp();
+      if (this.#shutdown.hasBegun || store.core.tasks.ending.aborted) return;
+      await this.shutDown();
       this.#onStopped(error);
     });
   }
@@ -106,39 +139,25 @@ export class Lifecycle {
     return tracked;
   }
 
-  async #giveUp(): Promise<void> {
-    await this.#drain();
-    await this.#close().catch((err: unknown) =>
-      this.#store.core.logger.error({ err }, 'could not close the store'),
-    );
-  }
-
-  /** The store stays open, for the requests that the HTTP server is still serving. */
-  #drain(): Promise<void> {
-    this.#draining ??= this.#stopWorkers();
-    return this.#draining;
-  }
-
-  async #stopWorkers(): Promise<void> {
-    this.#stop.abort();
-    const { tasks, logger } = this.#store.core;
-    const drainMs = Math.max(this.#drainMs, ...this.#workers.map((each) => each.drainMs));
-    const drained = new CancelController();
-    // Schedules, and workers that the application has started itself, use providers too.
-    void Promise.allSettled([tasks.drain(drainMs), ...this.#workers.map((each) => each.ended)])
-      .then(() => Promise.allSettled(this.#listeners))
-      .then(() => drained.fire(undefined));
-    await sleep(this.#clock, drainMs + this.#graceMs, [drained]);
-    if (drained.aborted) return;
-    logger.warn(
-      { drainMs, graceMs: this.#graceMs },
-      'shutting down although handlers still run: raise `drainMs`, or stop at `run.signal`',
-    );
-    this.#graceMs = 0;
-  }
-
-  #close(): Promise<void> {
-    return this.#store.close({ graceMs: this.#graceMs });
+  /** The store stays open, for Nest's hooks and the requests that the HTTP server is still serving. */
+  #stopWork(deadlines: Deadlines): Promise<void> {
+    if (!this.#shutdown.hasBegun) {
+      // Nest waits for every response, so the process would never end.
+      const cancel = after(this.#clock, deadlines.drainMs, () => this.#requests.cutEventStreams());
+      void this.#store.closed.then(cancel);
+    }
+    const workersEnded = () =>
+      Promise.allSettled((this.#workers ?? []).map((each) => each.ended)).then(() =>
+        Promise.allSettled(this.#listeners),
+      );
+    return this.#shutdown.stopWork(deadlines, {
+      requestsEnded: () => this.#requests.answered(),
+      drain: () => {
+        this.#stop.abort();
+        return workersEnded();
+      },
+      settled: workersEnded,
+    });
   }
 }
 

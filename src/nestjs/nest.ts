@@ -1,6 +1,7 @@
 /** The parts of Nest that the module uses. Nest is an optional peer, so it is loaded on first use. */
 import { QuorateError } from '../base/errors.ts';
 import { peerPackage } from '../platform/application-package.ts';
+import type { Server } from '../platform/http/service-server.ts';
 
 export type Class = new (...args: never[]) => object;
 
@@ -16,6 +17,7 @@ export interface Wrapper {
   readonly isAlias: boolean;
   readonly isTransient: boolean;
   isDependencyTreeStatic(): boolean;
+  isDependencyTreeDurable(): boolean;
 }
 
 export interface Module {
@@ -26,6 +28,11 @@ export interface Module {
 }
 
 export type Modules = ReadonlyMap<string, Module>;
+
+export interface ContextId {
+  /** What the application's `ContextIdStrategy` gives durable providers as `REQUEST`. */
+  readonly payload?: unknown;
+}
 
 export interface ModuleRef {
   registerRequestByContextId(request: unknown, context: object): void;
@@ -41,7 +48,8 @@ interface Packages {
   readonly core: {
     readonly ModulesContainer: Class;
     readonly ModuleRef: Class;
-    readonly ContextIdFactory: { create(): object };
+    readonly HttpAdapterHost: Class;
+    readonly ContextIdFactory: { getByRequest(request: unknown): ContextId };
   };
 }
 
@@ -50,4 +58,14 @@ export function nest<Name extends keyof Packages>(name: Name): Packages[Name] {
   const found = peerPackage(`@nestjs/${name}`);
   if (found !== undefined) return found as Packages[Name];
   throw new QuorateError('invalid-config', `quorate/nestjs needs @nestjs/${name}: install it`);
+}
+
+/** Undefined in an application without HTTP. */
+export function httpServerOf(modules: Modules): Server | undefined {
+  const { HttpAdapterHost } = nest('core');
+  const host = [...modules.values()]
+    .map(({ providers }) => providers.get(HttpAdapterHost))
+    .find((wrapper) => wrapper !== undefined);
+  const server = Object(host?.instance).httpAdapter?.getHttpServer?.();
+  return typeof server?.prependListener === 'function' ? server : undefined;
 }

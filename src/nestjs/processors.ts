@@ -99,14 +99,23 @@ function isScoped(wrapper: Wrapper): boolean {
   return wrapper.isTransient || !wrapper.isDependencyTreeStatic();
 }
 
-/** A scoped provider is created for each call, with the first argument as its `REQUEST`. */
+/**
+ * A scoped provider is created for each call, with the first argument as its `REQUEST`. The application's
+ * `ContextIdStrategy` gets that argument too, and decides which calls share durable providers.
+ */
 function methodOf(module: Module, wrapper: Wrapper, method: PropertyKey): Call {
   if (!isScoped(wrapper)) return (...args) => Object(wrapper.instance)[method](...args);
   const core = nest('core');
   const moduleRef = module.providers.get(core.ModuleRef)!.instance as ModuleRef;
   return async (...args) => {
-    const context = core.ContextIdFactory.create();
-    moduleRef.registerRequestByContextId(args[0], context);
+    const [request] = args;
+    const context = core.ContextIdFactory.getByRequest(request);
+    // A durable provider outlives the call, so it gets the strategy's payload if there is one.
+    const isDurable = wrapper.isDependencyTreeDurable();
+    moduleRef.registerRequestByContextId(
+      isDurable ? (context.payload ?? request) : request,
+      context,
+    );
     return Object(await moduleRef.resolve(wrapper.token, context))[method](...args);
   };
 }

@@ -1,17 +1,31 @@
 /** The Nest example and the module's lifecycle, installed from the tarball into a CommonJS project. */
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { restoreCluster } from '../../src/cluster.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
 import { NewProject, runMsMax } from './new-project.ts';
+import { drainMs, secret, shutdownSuite, troubledApp } from './shutdown-suite.ts';
 
 const example = join(import.meta.dirname, '../../examples/nest');
 const pinned: string = JSON.parse(readFileSync(join(example, 'package.json'), 'utf8')).dependencies[
   '@nestjs/core'
 ];
+
+const troubledProvider = `{
+  provide: 'troubled',
+  inject: ['QuorateStore', require('@nestjs/core').HttpAdapterHost],
+  async useFactory(store, { httpAdapter }) {
+    const { reach, troubledApp } = await import('${pathToFileURL(troubledApp)}');
+    await reach('setup');
+    const app = troubledApp(store);
+    httpAdapter.use('/troubled', app.listener);
+    return { onApplicationBootstrap: app.start, onModuleDestroy: app.closeDatabase };
+  },
+}`;
 
 describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
   'Nest %s',
@@ -38,10 +52,30 @@ describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
         join(import.meta.dirname, 'programs/nest-lifecycle.mts.txt'),
         join(cwd, 'lifecycle.mts'),
       );
+      project.npm('run', 'prestart');
+      const main = readFileSync(join(cwd, 'dist/main.js'), 'utf8')
+        .replace('providers: [', `providers: [${troubledProvider}, `)
+        .replace('listening on port', 'serving on port');
+      writeFileSync(join(cwd, 'dist/troubled.js'), main);
     }, runMsMax);
 
+    shutdownSuite({
+      launch: ({ trouble: TROUBLE, port: PORT, dataDir: DATA_DIR, bucket: STORE_BUCKET }) => {
+        const FLEET = JSON.stringify({ secret, drainMs, listen: '127.0.0.1:0' });
+        const env = { TROUBLE, PORT, HOST: '127.0.0.1', DATA_DIR, STORE_BUCKET, FLEET };
+        return new Program('nest', join(cwd, 'dist/troubled.js'), [], '', { cwd, env });
+      },
+      // Before version 12, Nest exits with 1 as soon as a hook throws.
+      ends: {
+        setup: null,
+        start: null,
+        none: null,
+        throw: Number.parseInt(version, 10) < 12 ? 1 : null,
+        hang: 'stays',
+      },
+    });
+
     test('the example compiles, and finishes its jobs through a kill and SIGTERM', async () => {
-      project.npm('run', 'prestart');
       const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read' };
       const app = new Program('nest', join(cwd, 'dist/main.js'), [], 'listening on port', {
         cwd,
