@@ -1,6 +1,9 @@
 /** `quorate get`, `put`, `delete` and `watch`: read and write the keys of a store. */
 import { durationMs } from '../base/duration.ts';
-import { bytes, type Change, type Entry, type Keyspace } from '../store.ts';
+import { printable } from '../base/printable.ts';
+import { ownPrefix } from '../store/key-layout.ts';
+import { bytes, type Change, type Entry, type Keyspace, QuorateError } from '../store.ts';
+import { confirm } from './confirm.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 
 export const getUsage = `quorate get KEY [--prefix]   read a key, or all keys with a prefix
@@ -22,13 +25,16 @@ ${operatorUsage}
 
   Example: quorate put greeting hello`;
 
-export const deleteUsage = `quorate delete KEY           delete a key
+export const deleteUsage = `quorate delete KEY [--prefix]   delete a key, or all keys with a prefix
 
+  --prefix               all keys that begin with KEY, except the store's own under ${ownPrefix}
+  --yes                  with --prefix: do not ask first
 ${operatorUsage}
 
-  Exits with 1 if the key did not exist.
+  Exits with 1 if a single key did not exist. It also works in a full store.
 
-  Example: quorate delete greeting`;
+  Examples: quorate delete greeting
+            quorate delete cache/ --prefix`;
 
 export const watchUsage = `quorate watch KEY [--prefix]  print changes to a key or prefix until interrupted
 
@@ -73,13 +79,42 @@ export function putCommand(args: readonly string[]): Promise<number> {
 
 /** Runs `quorate delete`. */
 export function deleteCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, {}, async ({ store }, { flags, positionals }) => {
+  const kinds = { prefix: 'switch', yes: 'switch' } as const;
+  return asOperator(args, kinds, async ({ store }, { flags, positionals }) => {
     const key = onlyKey(positionals, deleteUsage);
     if (key === undefined) return 2;
+    if (flags.prefix) {
+      const deleted = await deletePrefix(store.keyspace('', bytes), key, flags);
+      const text = deleted ? 'Deleted the keys that begin' : 'No key begins';
+      console.log(
+        flags.json ? JSON.stringify({ prefix: key, deleted }) : `${text} with "${printable(key)}".`,
+      );
+      return 0;
+    }
     const deleted = await store.delete(key);
     if (flags.json) console.log(JSON.stringify({ key, deleted }));
     return deleted ? 0 : 1;
   });
+}
+
+/** Resolves to whether there was such a key. */
+async function deletePrefix(
+  keys: Keyspace<Uint8Array>,
+  prefix: string,
+  flags: { readonly yes: boolean },
+): Promise<boolean> {
+  if (prefix.startsWith(ownPrefix)) {
+    const text = `keys under ${ownPrefix} are reserved for the store: delete a queue's items with \`quorate queue purge\``;
+    throw new QuorateError('reserved-key', text);
+  }
+  // Without a limit, because the hidden keys of the store could use it up.
+  const entries = entriesWithPrefix(keys, prefix, undefined);
+  const first = await entries.next().finally(() => entries.return(undefined));
+  if (first.done) return false;
+  const which = prefix === '' ? 'all keys' : `the keys that begin with "${printable(prefix)}"`;
+  await confirm(`delete ${which}, such as "${printable(first.value.key)}"`, flags);
+  await keys.deleteAll(prefix === '' ? {} : { prefix });
+  return true;
 }
 
 /** Runs `quorate watch`. */

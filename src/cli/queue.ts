@@ -9,7 +9,9 @@ import {
   sendToItem,
 } from '../operator/queues.ts';
 import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
+import { purgeableStates } from '../primitives/queue/manage.ts';
 import { bytes, type Queue, QuorateError, type RetryOptions, type Store } from '../store.ts';
+import { confirm } from './confirm.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import {
   itemJson,
@@ -26,6 +28,7 @@ quorate queue items QUEUE STATE              list the items in a state
 quorate queue show QUEUE ID                  show an item's payload, stack trace and steps
 quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all STATE
 quorate queue send QUEUE ID EVENT [JSON]     send an event to an item
+quorate queue purge QUEUE [STATE]            delete the items in a state, or all that are not running
 quorate queue pause|resume QUEUE             stop or resume starting items
 
   STATE is one of: ${itemStates.join(', ')}
@@ -37,6 +40,7 @@ quorate queue pause|resume QUEUE             stop or resume starting items
   --from STEP            retry: also run this step and all later ones again
   --keys new|same        retry --from: the idempotency keys of the succeeded steps that run again
   --idempotency-key KEY  send: do nothing if the item has had this event with this key
+  --yes                  purge: do not ask first
 ${operatorUsage}
 
   Examples: quorate queue items emails failed --json
@@ -50,6 +54,7 @@ const flagKinds = {
   from: 'text',
   keys: 'text',
   'idempotency-key': 'text',
+  yes: 'switch',
 } as const;
 
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
@@ -78,9 +83,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
       operands: ['QUEUE'],
       async run(name) {
         // Pausing a misspelt name would create that queue and leave the real one running.
-        if (!(await store.queues()).some((queue) => queue.name === name)) {
-          throw usageError(`there is no queue "${name}": \`quorate queue\` lists them`);
-        }
+        await existingQueue(store, name);
         await open(name)[action]();
         return {
           json: { paused: action === 'pause' },
@@ -119,11 +122,39 @@ export function queueCommand(args: readonly string[]): Promise<number> {
             return { json: { sent: true, isAwaited }, text: `Sent "${printable(name)}".${note}` };
           },
         },
+        purge: {
+          operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
+          flags: ['yes'],
+          run: (name, state) => purge(store, { name, state, yes: flags.yes }),
+        },
         pause: toggle('pause'),
         resume: toggle('resume'),
       },
     );
   });
+}
+
+async function existingQueue(store: Store, name: string): Promise<QueueRow> {
+  const found = (await store.queues()).find((queue) => queue.name === name);
+  if (found !== undefined) return found;
+  throw usageError(`there is no queue "${name}": \`quorate queue\` lists them`);
+}
+
+async function purge(
+  store: Store,
+  given: { readonly name: string; readonly state: string | undefined; readonly yes: boolean },
+): Promise<Output> {
+  const state = given.state === undefined ? undefined : stateOf(given.state);
+  if (state === 'running') throw usageError('running items cannot be purged: cancel them first');
+  const states = state === undefined ? purgeableStates : [state];
+  const { name, counts } = await existingQueue(store, given.name);
+  const found = states.filter((each) => counts[each] > 0).map((each) => `${counts[each]} ${each}`);
+  let deleted = 0;
+  if (found.length > 0) {
+    await confirm(`delete the items of queue "${printable(name)}" (${found.join(', ')})`, given);
+    for (const each of states) deleted += await store.queue(name, bytes).purge(each);
+  }
+  return { json: { deleted }, text: `Deleted ${deleted} item${deleted === 1 ? '' : 's'}.` };
 }
 
 async function listQueues(store: Store, sample: string | undefined): Promise<Output> {

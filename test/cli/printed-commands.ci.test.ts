@@ -276,6 +276,37 @@ test('the commands for fixed members work', async () => {
   expect(await (await member(peers[0]!)).get('key')).toBe('value');
 });
 
+test('the commands for a full store ask first, and spare what they do not name', async () => {
+  const shell = new Shell();
+  const listen = `127.0.0.1:${await freePort()}`;
+  const store = await open({ name: 'a', dataDir: shell.path('a'), listen, quotaBytes: 2 ** 20 });
+  const mail = store.queue('mail', undefined, { attempts: 1 });
+  const stop = new AbortController();
+  const worker = mail.work(() => Promise.reject(new Error('bounced')), { signal: stop.signal });
+  await rejection(mail.result(await mail.push(1)));
+  stop.abort();
+  await Promise.allSettled([worker]);
+  await mail.push(2);
+  await store.put('query', 'kept');
+  const fill = async () => {
+    for (let at = 0; at < 1_000; at++) await store.put(`cache/${at}`, 'x'.repeat(100_000));
+  };
+  await expect(fill()).rejects.toMatchObject({ code: 'no-space' });
+
+  const run = (command: string) =>
+    shell.run(command, { QUORATE_MEMBER: listen, QUORATE_SECRET: 'shared' });
+  const [purge, remove] = [printed.runbook('queue purge'), printed.runbook('--prefix')];
+  for (const command of [purge, remove])
+    expect(await run(command)).toEqual({ code: 2, text: expect.stringContaining('with --yes') });
+  expect(await run(`${purge} --yes`)).toEqual({ code: 0, text: 'Deleted 1 item.\n' });
+  expect(await store.get('cache/0')).toBeDefined();
+  expect(await run(`${remove} --yes`)).toEqual(succeeds);
+  expect([await store.get('cache/0'), await store.get('query')]).toEqual([undefined, 'kept']);
+  expect(await run('quorate delete qu --prefix --yes')).toEqual(succeeds);
+  expect(await store.get('query')).toBeUndefined();
+  expect(await mail.counts()).toMatchObject({ waiting: 1, failed: 0 });
+});
+
 test('the commands for servers work', async (context) => {
   context.skip(!hasEtcd(), needsEtcd);
   const shell = new Shell();

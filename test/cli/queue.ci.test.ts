@@ -55,8 +55,15 @@ test.each(['embedded', 'server'] as const)(
       { payload: '/w==', encoding: 'base64' },
     ]);
 
+    await fails('delete quorate/ --prefix --yes', 'reserved-key');
+    expect(await json('delete quorate --prefix')).toEqual({ prefix: 'quorate', deleted: false });
+    expect(await json('queue purge raw --yes')).toEqual({ deleted: 1 });
+
     for (const line of [
       'purge',
+      'purge orders',
+      'purge ordres --yes',
+      'purge orders running --yes',
       'retry orders',
       'pause ordres',
       'items orders dead',
