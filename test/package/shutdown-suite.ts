@@ -2,6 +2,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { restoreCluster } from '../../src/cluster.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -10,7 +11,7 @@ import { freePort } from '../processes/ports.ts';
 import type { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 
-export const troubledApp = join(import.meta.dirname, 'programs/troubled-app.mjs');
+export const troubledApp = fileURLToPath(new URL('./programs/troubled-app.mjs', import.meta.url));
 export const secret = 'a secret for this test';
 /** Long enough for a request and its job on a busy machine. The endless item uses all of it. */
 export const drainMs = 4_000;
