@@ -1,7 +1,7 @@
 /** The parts of Nest that the module uses. Nest is an optional peer, so it is loaded on first use. */
 import { QuorateError } from '../base/errors.ts';
 import { peerPackage } from '../platform/application-package.ts';
-import type { Server } from '../platform/http/service-server.ts';
+import type { Server } from '../platform/http/node-types.ts';
 
 export type Class = new (...args: never[]) => object;
 

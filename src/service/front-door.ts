@@ -1,12 +1,8 @@
 /** The HTTP server of a service. It answers the probes itself, and passes other requests to the application. */
 import { CancelController } from '../base/cancel-signal.ts';
+import type { IncomingMessage, Server, ServerResponse } from '../platform/http/node-types.ts';
 import { OpenRequests } from '../platform/http/open-requests.ts';
-import {
-  createServer,
-  type IncomingMessage,
-  type ServerResponse,
-  sharesPort,
-} from '../platform/http/service-server.ts';
+import { createServer, sharesPort } from '../platform/http/service-server.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { sleep } from '../ports/sleep.ts';
@@ -22,7 +18,9 @@ const heldMsMax = 10_000;
 
 export class FrontDoor {
   readonly requests = new OpenRequests();
-  readonly server = createServer((request, response) => void this.#answer(request, response));
+  readonly server: Server = createServer(
+    (request, response) => void this.#answer(request, response),
+  );
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #startEnded = new CancelController();

@@ -1,7 +1,8 @@
 /** Runs the stages of stage.ts: starts a service, and ends its process. */
 import { whenFired } from '../base/cancel-signal.ts';
 import { checkListener, wrongValue } from '../base/known-options.ts';
-import { listen, type Server } from '../platform/http/service-server.ts';
+import type { Server } from '../platform/http/node-types.ts';
+import { listen } from '../platform/http/service-server.ts';
 import type { HostProcess } from '../platform/process/host-process.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';

@@ -73,7 +73,7 @@ describe('process.exit()', () => {
     const program = script(
       'zero',
       `await open();
-      const jobs = store.queue('jobs', undefined, { attempts: 1 });
+      const jobs = store.queue('jobs');
       await jobs.push(1, { id: 'job' });
       await jobs.work(() => process.exit(0));`,
     );
@@ -82,8 +82,8 @@ describe('process.exit()', () => {
     const next = await openStore({ ...optionsOf('zero', 'next'), ...local });
     onTestFinished(() => next.close());
     const jobs = next.queue('jobs');
-    void jobs.work(() => 'ran again');
-    await expect(jobs.result('job')).rejects.toMatchObject({ code: 'item-failed' });
+    void jobs.work((_, run) => `attempt ${run.attempt}`);
+    expect(await jobs.result('job')).toBe('attempt 2');
   });
 
   test('with another code is a crash, unless the store is closing', async () => {

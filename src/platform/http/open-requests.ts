@@ -1,6 +1,7 @@
 /** Follows the requests in flight on an application's HTTP server, for its shutdown. */
-import type { Server, ServerResponse } from 'node:http';
+
 import { ChurnMap } from '../../base/churn-map.ts';
+import type { Server, ServerResponse } from './node-types.ts';
 
 const checkEveryMs = 25;
 

@@ -1,18 +1,18 @@
 /** Creates the HTTP server of `runService()`, and makes it listen. */
 import { once } from 'node:events';
 import { lstatSync, rmSync } from 'node:fs';
-import type { RequestListener, Server } from 'node:http';
 import { connect } from 'node:net';
 import { builtinModule, http } from '../node-modules.ts';
 import { systemCode } from '../system-errors.ts';
-
-export type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from './node-types.ts';
 
 export type ListenAddress =
   | { readonly port: number; readonly host?: string }
   | { readonly path: string };
 
-export function createServer(listener: RequestListener): Server {
+export function createServer(
+  listener: (request: IncomingMessage, response: ServerResponse) => void,
+): Server {
   return http.createServer(listener);
 }
 
