@@ -98,7 +98,7 @@ export class MachineState {
     return this.fieldHashes.reduce((sum, { hash }) => addHash(sum, hash), 0);
   }
 
-  /** These hashes are stored in the log, so their algorithm must never change. */
+  /** @internal These hashes are stored in the log, so their algorithm must never change. */
   get fieldHashes(): FieldHash[] {
     const collections = [...this.#parts].map(([name, { table }]) => ({
       name,
