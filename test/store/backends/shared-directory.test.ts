@@ -396,7 +396,7 @@ it('a store that takes over a shared directory stops if the data was restored si
   const [a, b] = [await t.join('a', { open: opening(0) }), await t.join('b', { open })];
   await a.close();
   await rejects(t.within(25, new Promise((_, reject) => b.onEnd(reject))), 'cluster-restored');
-  expect(open.mock.calls).toMatchObject([[{ history: historyAfter(0) }]]);
+  expect(open.mock.calls).toMatchObject([[{ history: historyAfter(0) }, expect.any(Function)]]);
   expect(t.cluster.lines).toMatchObject([
     { text: 'the store has stopped', fields: { err: { code: 'cluster-restored' } } },
   ]);
