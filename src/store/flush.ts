@@ -13,13 +13,16 @@ const attemptMsMax = 30_000;
 /** One attempt is in flight, and the calls made meanwhile share the next. */
 export class Flushes {
   readonly #client: RetryingClient;
+  readonly #purpose: 'flush' | 'upload';
   /** Settles when the latest attempt has. Never rejects. */
   #latest: Promise<unknown> = Promise.resolve();
   #next: Promise<number | undefined> | undefined;
   #reading: Promise<number> | undefined;
 
-  constructor(client: RetryingClient) {
+  /** @param purpose `upload` reads no revision, for which a worker's user may lack the permission */
+  constructor(client: RetryingClient, purpose: 'flush' | 'upload' = 'flush') {
     this.#client = client;
+    this.#purpose = purpose;
   }
 
   /** Any recovery counts as a loss, because the callback may have skipped a write that it found done. */
@@ -58,12 +61,13 @@ export class Flushes {
     return this.#next;
   }
 
-  /** Resolves to the store's revision after the upload; to undefined if there is no bucket. */
+  /** Resolves to the store's revision after the upload; to undefined if there is no bucket, or it is not read. */
   async #attempt(): Promise<number | undefined> {
     this.#next = undefined;
     const { backend, unflushed } = this.#client;
     const upTo = unflushed.count;
-    if (!(await backend.flush(this.#limits))) return undefined;
+    const hasBucket = await backend.flush(this.#limits);
+    if (!hasBucket || this.#purpose === 'upload') return undefined;
     const revision = await this.#revision();
     unflushed.uploaded(upTo, revision);
     return revision;

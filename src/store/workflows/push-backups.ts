@@ -3,26 +3,32 @@
  * store gives it another incarnation. So a push must be in the bucket before anything that derives from its
  * incarnation takes effect: a child, a pushed item, the next history, or a step key with a generation.
  */
+import { CancelController } from '../../base/cancel-signal.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
+import { reportProgress } from '../../primitives/queue/work.ts';
 import { Flushes } from '../flush.ts';
 import { isDerived } from '../items/derived-ids.ts';
 import type { Core } from '../runtime/core.ts';
 import type { StepHost } from './step-host.ts';
 
-type Host = Pick<StepHost, 'context' | 'claim' | 'details' | 'session'>;
+type Host = Pick<StepHost, 'context' | 'id' | 'claim' | 'details' | 'session' | 'renewed'>;
 
-const flushes = new WeakMap<Core, Flushes>();
-
-/** An upload covers the pushes before this cluster time. It belongs to a session, because a recovery ends those. */
+/** An upload covers the pushes before this cluster time. */
 interface Upload {
   readonly untilMs: number;
   readonly done: Promise<void>;
 }
 
+/** Most uploads end sooner, and so cost no renewal of the claim. */
+const firstRenewalMs = 500;
+
+const flushes = new WeakMap<Core, Flushes>();
+/** These two belong to a session, because a recovery ends those. */
 const backedUpUntilMs = new WeakMap<Host['session'], number>();
 const latestUploads = new WeakMap<Host['session'], Upload>();
-const backedUpAttempts = new WeakSet<Host>();
+/** The calls of one attempt share a wait. */
+const backups = new WeakMap<Host, Promise<void> | 'done'>();
 
 const isPushedBefore = ({ details }: Host, timeMs = 0): boolean =>
   (details.pushedMs ?? Number.POSITIVE_INFINITY) < timeMs;
@@ -33,17 +39,44 @@ export const hasPushes = (changes: Changes | undefined): boolean =>
 export function needsBackup(host: Host): boolean {
   const { context, claim, details, session } = host;
   const { cluster } = context.core.executor;
-  // A deploy can switch it on while a connected store keeps running.
-  if (cluster.recoversAutomatically === false) cluster.refreshFeatures();
-  if (!cluster.recoversAutomatically) return false;
+  if (!cluster.recoversAutomatically) {
+    // While a connected store keeps running, a deploy can switch it on, or replace members that do not report it.
+    const mayChange = cluster.recoversAutomatically === false || !cluster.has('release-0.7');
+    if (mayChange && cluster.isNative) cluster.refreshFeatures();
+    return false;
+  }
   const incarnation = incarnationOf(claim.id, details);
   // Its parent derives the same incarnation again, and was backed up itself.
   if (incarnation === undefined || isDerived(incarnation)) return false;
-  return !isPushedBefore(host, backedUpUntilMs.get(session)) && !backedUpAttempts.has(host);
+  return !isPushedBefore(host, backedUpUntilMs.get(session)) && backups.get(host) !== 'done';
 }
 
-/** One attempt to get the item's push into the bucket. All handlers of a store share the uploads. */
+/** One try to get the item's push into the bucket. It keeps the claim, because an outage is not the item's fault. */
 export async function backUpPush(host: Host): Promise<void> {
+  const known = backups.get(host);
+  if (known !== undefined) return known === 'done' ? undefined : known;
+  const ended = new CancelController();
+  const backup = joinUpload(host).then(
+    () => void backups.set(host, 'done'),
+    async (error: unknown) => {
+      // Uploads that fail at once never last until a renewal.
+      await renewClaim(host);
+      backups.delete(host);
+      throw error;
+    },
+  );
+  backups.set(host, backup);
+  void keepClaim(host, ended);
+  await backup.finally(() => ended.fire(undefined));
+}
+
+/** Sends a command that needs the backup. If a recovery comes in between, the command finds its claim ended. */
+export function afterBackup<Result>(host: Host, send: () => Promise<Result>): Promise<Result> {
+  return needsBackup(host) ? backUpPush(host).then(send) : send();
+}
+
+/** All handlers of a store share the uploads. */
+async function joinUpload(host: Host): Promise<void> {
   const { session } = host;
   const latest = latestUploads.get(session);
   const upload = latest && isPushedBefore(host, latest.untilMs) ? latest : startUpload(host);
@@ -52,12 +85,11 @@ export async function backUpPush(host: Host): Promise<void> {
   } finally {
     if (latestUploads.get(session) === upload) latestUploads.delete(session);
   }
-  backedUpAttempts.add(host);
   backedUpUntilMs.set(session, Math.max(upload.untilMs, backedUpUntilMs.get(session) ?? 0));
 }
 
 function startUpload({ context: { core }, details, session }: Host): Upload {
-  const shared = flushes.get(core) ?? new Flushes(core.client);
+  const shared = flushes.get(core) ?? new Flushes(core.client, 'upload');
   flushes.set(core, shared);
   // The claim has committed, and with it every push of an earlier time.
   const upload = { untilMs: details.startedMs ?? 0, done: shared.upload({}) };
@@ -65,7 +97,23 @@ function startUpload({ context: { core }, details, session }: Host): Upload {
   return upload;
 }
 
-/** Sends a command that needs the backup. If a recovery comes in between, the command finds its claim ended. */
-export function afterBackup<Result>(host: Host, send: () => Promise<Result>): Promise<Result> {
-  return needsBackup(host) ? backUpPush(host).then(send) : send();
+async function keepClaim(host: Host, ended: CancelController): Promise<void> {
+  const { core, policy } = host.context;
+  const everyMs = policy.visibilityMs / 3;
+  await core.client.rest(Math.min(firstRenewalMs, everyMs), ended);
+  while (!ended.aborted && !core.client.closed.aborted) {
+    await renewClaim(host);
+    await core.client.rest(everyMs, ended);
+  }
+}
+
+/** Never rejects: the command that follows the backup shows whether the claim has lasted. */
+async function renewClaim(host: Host): Promise<void> {
+  const { core, queue, name } = host.context;
+  try {
+    await core.executor.run(reportProgress, { queue, claim: host.claim });
+    host.renewed();
+  } catch (err) {
+    core.logger.debug({ queue: name, id: host.id, err }, 'could not renew a claim');
+  }
 }
