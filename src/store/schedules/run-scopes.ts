@@ -3,10 +3,16 @@
  * Node 24, so it is enabled only while a run lasts.
  */
 
+interface Scope {
+  readonly job: object;
+  /** A timer or connection that the run has left behind still has its context. */
+  hasEnded: boolean;
+}
+
 /** The part of AsyncLocalStorage that is used. */
 interface ScopeStorage {
-  run<Result>(job: object, callback: () => Result): Result;
-  getStore(): object | undefined;
+  run<Result>(scope: Scope, callback: () => Result): Result;
+  getStore(): Scope | undefined;
   disable(): void;
 }
 
@@ -18,16 +24,19 @@ class RunScopes {
   async run<Result>(job: object, work: () => Promise<Result>): Promise<Result> {
     const { storage } = this;
     if (storage === undefined) return work();
+    const scope = { job, hasEnded: false };
     this.#open++;
     try {
-      return await storage.run(job, work);
+      return await storage.run(scope, work);
     } finally {
+      scope.hasEnded = true;
       if (--this.#open === 0) storage.disable();
     }
   }
 
   isInside(job: object): boolean {
-    return this.storage?.getStore() === job;
+    const scope = this.storage?.getStore();
+    return scope?.job === job && !scope.hasEnded;
   }
 }
 

@@ -57,3 +57,17 @@ it('stop() returns inside a run, which completes, and waits for that outside it'
   await t.pass(3 * minuteMs);
   expect([t.seen, await t.store.get('k')]).toEqual([['ended', 'stopped'], 'done']);
 });
+
+it('stop() waits for the current run if its caller was only started by an earlier one', async () => {
+  const t = rig();
+  const schedule = t.store.schedule('s', '* * * * *', async () => {
+    if (t.seen.push('run') > 1) await t.sleep(10_000).then(() => t.seen.push('ended'));
+    else
+      void t
+        .sleep(minuteMs + 1_000)
+        .then(() => schedule.stop())
+        .then(() => t.seen.push('stopped'));
+  });
+  await t.pass(3 * minuteMs);
+  expect(t.seen).toEqual(['run', 'run', 'ended', 'stopped']);
+});
