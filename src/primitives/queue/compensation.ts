@@ -13,6 +13,12 @@ interface Place {
   readonly call: string;
 }
 
+/** The call in which a scope's latest step ran, and that step's `order`. */
+interface LastCall {
+  readonly call: string;
+  readonly order: number;
+}
+
 function placesOf(step: Step): Place[] {
   const groups = groupsOf(step).map(({ path, parent }) => ({ scope: parent, call: path }));
   return [...groups, { scope: step.branch ?? '', call: keyOf(step) }];
@@ -22,33 +28,52 @@ function placesOf(step: Step): Place[] {
 export function cutsCompensation(
   steps: readonly Step[],
   cut: readonly Step[],
-  { caught = 0, reruns = [] }: Journal,
+  journal: Journal,
 ): boolean {
+  const { caught = 0 } = journal;
   const succeeded = cut.filter(hasSucceeded);
   const lastCalls = lastCallsByScope(cut);
-  const uncaught = new Set(reruns);
-  const failedCalls = new Set<string>();
+  const lastOrder = lastCalls.get('')?.order ?? 0;
+  const followed = followedFailures(caughtFailures(steps, journal), lastCalls);
   // The handler can also have caught what a branch threw by itself, which has no record.
-  let latestCatch = caught > 0 && (lastCalls.get('')?.order ?? 0) > caught ? caught : 0;
-  for (const step of steps) {
-    const { failure, order, stoppedBy, branch } = step;
-    if (failure === undefined || order === undefined || stoppedBy !== undefined) continue;
-    if (branch === undefined ? order > caught : uncaught.has(order)) continue;
+  const latestCatch = Math.max(followed.order, lastOrder > caught ? caught : 0);
+  const endedBefore = ({ order }: Step): boolean => order !== undefined && order <= latestCatch;
+  // A map throws only once all of its branches have ended.
+  const isInFailedCall = (step: Step): boolean =>
+    placesOf(step).some(({ call }) => followed.calls.has(call));
+  return (
+    succeeded.some(endedBefore) ||
+    succeeded.some(isInFailedCall) ||
+    succeededBeside(steps, succeeded, caught, lastOrder)
+  );
+}
+
+/** The failed steps whose error the handler, or their branch, has caught. */
+function caughtFailures(steps: readonly Step[], { caught = 0, reruns = [] }: Journal): Step[] {
+  const uncaughtInBranches = new Set(reruns);
+  return steps.filter(({ failure, order, stoppedBy, branch }) => {
+    const hasThrown = failure !== undefined && order !== undefined && stoppedBy === undefined;
+    if (!hasThrown) return false;
+    return branch === undefined ? order <= caught : !uncaughtInBranches.has(order);
+  });
+}
+
+/** Of the failures after which a scope ran a step in another call: the latest `order`, and the calls that had them. */
+function followedFailures(
+  failures: readonly Step[],
+  lastCalls: ReadonlyMap<string, LastCall>,
+): { readonly order: number; readonly calls: ReadonlySet<string> } {
+  const followed = { order: 0, calls: new Set<string>() };
+  for (const step of failures) {
     for (const { scope, call } of placesOf(step)) {
       const last = lastCalls.get(scope);
-      if (last === undefined || last.order <= order || last.call === call) continue;
-      latestCatch = Math.max(latestCatch, order);
-      failedCalls.add(call);
+      const wentOn = last !== undefined && last.order > step.order! && last.call !== call;
+      if (!wentOn) continue;
+      followed.order = Math.max(followed.order, step.order!);
+      followed.calls.add(call);
     }
   }
-  // A map throws only once all of its branches have ended.
-  const isBefore = (step: Step): boolean =>
-    (step.order ?? Number.POSITIVE_INFINITY) <= latestCatch ||
-    placesOf(step).some(({ call }) => failedCalls.has(call));
-  return (
-    succeeded.some(isBefore) ||
-    succeededBeside(steps, succeeded, caught, lastCalls.get('')?.order ?? 0)
-  );
+  return followed;
 }
 
 /** In `Promise.allSettled`, a step can succeed after its sibling has failed, and before the handler goes on. */
@@ -66,9 +91,9 @@ function succeededBeside(
   );
 }
 
-/** For each scope, the call in which its latest step ran. A step that has not ended counts as the latest. */
-function lastCallsByScope(steps: readonly Step[]): Map<string, { call: string; order: number }> {
-  const last = new Map<string, { call: string; order: number }>();
+/** A step that has not ended counts as the latest. */
+function lastCallsByScope(steps: readonly Step[]): Map<string, LastCall> {
+  const last = new Map<string, LastCall>();
   for (const step of steps) {
     const hasRun = step.stoppedBy === undefined && step.lostIn === undefined && !isRewound(step);
     if (step.kind !== 'step' || !hasRun) continue;
