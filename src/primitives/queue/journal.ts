@@ -102,7 +102,7 @@ export interface Journal {
   /** For a child that has continued as new: the checksum of its first payload, and that `generation`. */
   origin?: { readonly checksum: number; readonly generation: string | undefined };
   /** The name and idempotency key of each event received, to drop duplicate `send()` calls. */
-  sent?: SentKey[];
+  sent?: SentKey[] | undefined;
   /** The run read an event before it continued as new. */
   hasRead?: true;
   /** The handler caught the failures of steps up to this `order`, and continued. */

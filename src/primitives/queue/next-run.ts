@@ -88,12 +88,17 @@ function moveToOtherId(runs: Runs, item: RecordItem): void {
   const { view, name } = runs;
   const [body, journal, steps] = [runs.bodyOf(item), journalOf(runs, item), stepsOf(runs, item)];
   const keys = stepKeysOf(runs, item);
+  // The next run has these. A copy in each failed run would multiply them during an outage.
+  const passedOn = journal?.sent?.filter(([, , isKept]) => isKept) ?? [];
+  const freed = passedOn.reduce((sum, [event, key]) => sum + event.length + key.length, 0);
   runs.remove(item);
   const moved: RecordItem = isolateShallow({
     ...item,
     id: freeId(runs, item.id),
     formerId: item.formerId ?? item.id,
     incarnation: incarnationOf(item.id, item),
+    bytes: Math.max(0, item.bytes - freed),
+    failure: undefined,
     hasSteps: journal && true,
     pagedBytes: undefined,
     tickets: undefined,
@@ -104,15 +109,17 @@ function moveToOtherId(runs: Runs, item: RecordItem): void {
   if (journal === undefined) return;
   for (const { child, endedMs } of steps)
     if (child && endedMs === undefined) child.isDetached = true;
-  const head = isolateShallow({ ...journal, steps: [], pages: [], paged: undefined });
+  const sent = journal.sent?.filter(([, , isKept]) => !isKept);
+  const head = isolateShallow({ ...journal, sent, steps: [], pages: [], paged: undefined });
   view.records.set<Journal>(journalKey(name, moved.id), head);
-  rewriteSteps(runs, moved, [...steps], 0);
+  rewriteSteps(runs, moved, [...steps], freed);
 }
 
+/** A later push of the same id would be ignored, so it must not look like an id that users choose. */
 function freeId(runs: Runs, id: ByteString): ByteString {
   const stem = id.length > copiedIdLengthMax ? '' : id;
   for (;;) {
-    const candidate = `${stem}~${runs.view.records.increment('#tokens')}`;
+    const candidate = `${stem}~failed-${runs.view.records.increment('#tokens')}`;
     if (runs.find(candidate) === undefined) return candidate;
   }
 }

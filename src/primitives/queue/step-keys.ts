@@ -134,6 +134,8 @@ export function inheritStepKeys(items: Items, item: RecordItem, earlier: StepKey
   // A worker reads the keys with the journal.
   editJournal(items, item);
   const steps = Object.entries(earlier.steps).map(([key, { renewal }]) => [key, { renewal }]);
-  for (const list of Object.values(earlier.maps)) list.isOpen = true;
-  setStepKeys(items, item, { steps: Object.fromEntries(steps), maps: earlier.maps, cutsAt: [] });
+  // Copied, because the failed item may live on under another id, and records must share nothing that changes.
+  const maps: StepKeys['maps'] = {};
+  for (const list of Object.values(earlier.maps)) maps[list.path] = { ...list, isOpen: true };
+  setStepKeys(items, item, { steps: Object.fromEntries(steps), maps, cutsAt: [] });
 }

@@ -229,3 +229,38 @@ it('an event that woke a run which is cancelled before it resumes goes to the ne
   await t.pass(100);
   expect(t.events()).toEqual([1, 2, 3]);
 });
+
+it("the senders' keys go to the next run, and are not copied with each failed one", async () => {
+  const t = setUp(once);
+  const prefix = 'k'.repeat(1_000);
+  t.state.isDown = true;
+  for (const at of numbers(20)) {
+    await t.store.transaction((tx) => {
+      tx.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+      tx.send(t.flow, 'a', 'e', at, { idempotencyKey: prefix + at });
+    });
+    await t.pass(10);
+  }
+  const [oldest, ...others] = await all(t.flow.list('failed'));
+  const send = (id: string) =>
+    t.flow.sendOrStart(id, 'e', 1, { start: null, idempotencyKey: `${prefix}1` });
+  expect([oldest!.id, others.length]).toEqual([expect.stringMatching(/^a~failed-\d+$/), 19]);
+  expect([await send('a'), await send(others[5]!.id)]).toEqual(['repeated', 'sent']);
+});
+
+it.each([1_000, 1_024])(
+  'a failed run with an id of %i bytes moves to a valid id',
+  async (length) => {
+    const t = setUp(once);
+    const id = 'i'.repeat(length);
+    t.state.isDown = true;
+    await t.flow.sendOrStart(id, 'e', 1, { start: null });
+    await t.pass(10);
+    t.state.isDown = false;
+    await t.flow.push(null, { id, ifExists: 'replace' });
+    const [moved] = await all(t.flow.list('failed'));
+    await t.flow.retry(moved!.id);
+    await t.pass(10);
+    expect(t.booked).toMatchObject([{ event: 1, runId: id }]);
+  },
+);
