@@ -215,8 +215,8 @@ function storeOf(library: { readonly Store: object }, sessions: Sessions): objec
   if (createSession !== undefined)
     base.createSession = (request, loaded) => {
       const session = createSession.call(base, request, loaded);
-      request.session = sessions.adopt(loaded, session);
-      return request.session;
+      sessions.adopt(loaded, session);
+      return session;
     };
   // The one of `@fastify/session` would look for the session in this process's memory.
   base.compareAndSet = (id, generation, session, answer) =>

@@ -53,20 +53,30 @@ function clockOf(rigs: readonly { pass(durationMs: number): Promise<unknown> }[]
   };
 }
 
-function editOf(flow: Flow): (data: Data) => unknown {
+type Edit = (data: Data) => unknown;
+
+/** The edits that do not notice a field that their copy lacks. */
+const blindEdits = new WeakSet<Edit | Handler>();
+
+function blind<Each extends Edit | Handler>(edit: Each): Each {
+  blindEdits.add(edit);
+  return edit;
+}
+
+function editOf(flow: Flow): Edit {
   const [field, other] = [flow.pick('a', 'a', 'b'), flow.pick('a', 'b')];
   const value = flow.pick(1, 2, 3);
-  return flow.pick<(data: Data) => unknown>(
+  return flow.pick<Edit>(
     (data) => data[field],
     (data) => [data.a, data.b, data.list],
     (data) => field in data,
-    (data) => Object.keys(data).sort(),
+    blind<Edit>((data) => Object.keys(data).sort()),
     (data) => (data[field] = value),
     (data) => (data[field] = value),
     (data) => (data[field] = Number(data[field] ?? 0) + 1),
     (data) => (data[other] = Number(data[other] ?? 0) + 1),
     (data) => (data[field] = data[other] ?? 0),
-    (data) => delete data[field],
+    blind<Edit>((data) => delete data[field]),
     (data) => (Array.isArray(data.list) ? data.list.push(value) : Reflect.set(data, 'list', [])),
   );
 }
@@ -84,13 +94,14 @@ const endings: Record<string, (...args: Parameters<Handler>) => unknown> = {
 function requestOf(flow: Flow, ending: string): Handler {
   const edits = numbers(flow.pick(1, 1, 2)).map(() => editOf(flow));
   const isStream = flow.pick(false, false, true);
-  return async (data, request, response) => {
+  const handler: Handler = async (data, request, response) => {
     const results = edits.map((edit) => edit(data) ?? null);
     await endings[ending]?.(data, request, response);
     if (!isStream) return results;
     response.write(JSON.stringify(results));
     return response.end();
   };
+  return edits.some((edit) => blindEdits.has(edit)) ? blind(handler) : handler;
 }
 
 type Sites = Record<'memory' | 'exact' | 'local', SessionSite>;
@@ -114,10 +125,12 @@ async function sendOne(flow: Flow, sites: Sites, { instance, mayBeStale }: Route
   const before = await local.data();
   let isStale = false;
   let isChanged = false;
+  let lacked: string[] = [];
   const observed: Handler = async (data, request, response) => {
     const read = () => JSON.parse(untracked(data, () => JSON.stringify(data)));
     const loaded = { ...read(), cookie: undefined };
     isStale = !isDeepStrictEqual(loaded, { ...before, cookie: undefined });
+    lacked = Object.keys(before ?? {}).filter((name) => !(name in loaded));
     const result = await handler(data, request, response);
     isChanged = !isDeepStrictEqual(loaded, { ...read(), cookie: undefined });
     return result;
@@ -136,8 +149,13 @@ async function sendOne(flow: Flow, sites: Sites, { instance, mayBeStale }: Route
   }
   const expected = await onBoth(sites, (site) => site.send(instance, handler, { isForwarded }));
   if (isDeepStrictEqual({ result, data }, expected)) return;
-  if (!isStale || (isChanged && !endsSession)) expect({ result, data }).toEqual(expected);
-  flow.differs('Stale reads');
+  const isSaved = isChanged && !endsSession;
+  if (isSaved && lacked.length > 0 && blindEdits.has(handler)) {
+    const added = Object.fromEntries(lacked.map((name) => [name, before![name]]));
+    expect(data).toEqual({ ...expected.data, ...added });
+    flow.differs('New fields can go unnoticed');
+  } else if (isSaved || !isStale) expect({ result, data }).toEqual(expected);
+  else flow.differs('Stale reads');
   if (!endsSession) await adopt(sites, data);
 }
 

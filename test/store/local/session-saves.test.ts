@@ -1,5 +1,7 @@
 /** Saves of local sessions: conflicts, expiry, streamed responses and a full store. */
-import { promisify } from 'node:util';
+import { inspect, promisify, types } from 'node:util';
+import { deserialize, serialize } from 'node:v8';
+import session from 'express-session';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { spaceLevels } from '../../../src/primitives/native/machine-view.ts';
 import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
@@ -28,25 +30,90 @@ async function staleAfter(handler: Handler) {
 it.each<[string, Handler, Data]>([
   ['sets another field', assign({ role: 1 }), { user: 'bob', cart: 1, count: 0, role: 1 }],
   ['reads an unchanged one', add, { user: 'bob', cart: 1, count: 1 }],
-  ['deletes one', (data) => delete data.count && delete data.cart, { user: 'bob' }],
-  ['assigns the old value', assign({ user: 'ada', count: 5 }), { user: 'ada', cart: 1, count: 5 }],
+  [
+    'calls save()',
+    (data, { session }) => add(data) && promisify(session.save).call(session),
+    { user: 'bob', cart: 1, count: 1 },
+  ],
 ])('a stale request that %s is merged', async (_, handler, merged) => {
   const site = await staleAfter(assign({ user: 'bob', cart: 1 }));
   expect(await site.send(0, handler)).not.toBe('failed');
   expect(await site.data()).toEqual(merged);
 });
 
-it.each<[string, (data: Data) => unknown]>([
-  ['a changed field', (data) => data.user],
-  ['an absent field', (data) => data.cart],
-  ['a presence', (data) => 'cart' in data],
-  ['an own presence', (data) => Object.hasOwn(data, 'cart')],
-  ['the names', Object.keys],
-])('a stale request that has read %s fails', async (_, read) => {
-  const site = await staleAfter(assign({ user: 'bob', cart: 1 }));
+it.each<[string, Handler, Data]>([
+  ['deletes another field', (data) => delete data.count, { user: 'bob' }],
+  ['assigns the old value', assign({ user: 'ada', count: 5 }), { user: 'ada', count: 5 }],
+])('a stale request that %s is merged with a changed value', async (_, handler, merged) => {
+  const site = await staleAfter(assign({ user: 'bob' }));
+  expect(await site.send(0, handler)).not.toBe('failed');
+  expect(await site.data()).toEqual(merged);
+});
+
+it('a stale request that has read every field is merged with a new one', async () => {
+  const site = await staleAfter(assign({ cart: 1 }));
+  await site.send(0, (data) => data.user && add(data));
+  expect(await site.data()).toEqual({ user: 'ada', cart: 1, count: 1 });
+});
+
+const addCart = assign({ cart: 1 });
+it.each<[string, Handler, (data: Data) => unknown]>([
+  ['reads a changed field', assign({ user: 'bob' }), (data) => data.user],
+  ['reads an absent field', addCart, (data) => data.cart],
+  ['tests an absent field', addCart, (data) => 'cart' in data],
+  ['tests a removed field', (data) => delete data.user, (data) => Object.hasOwn(data, 'user')],
+  ['creates the same field', addCart, (data) => Object.hasOwn(data, 'cart') || addCart(data)],
+  ['clears fields', addCart, (data) => delete data.user && delete data.cart],
+  [
+    'logs in',
+    assign({ user: 'bob', role: 1 }),
+    (data) => delete Object.assign(data, { user: 'ada' }).role,
+  ],
+  ['spreads the session', addCart, (data) => ({ ...data }).cart],
+  ['clones it', addCart, (data) => structuredClone(data).cart],
+  ['serializes it', addCart, JSON.stringify],
+  [
+    'loops over it',
+    addCart,
+    (data) => {
+      for (const name in data) if (name === 'cart') throw new Error('the copy is not stale');
+    },
+  ],
+])('a stale request that %s fails', async (_, earlier, read) => {
+  const site = await staleAfter(earlier);
+  const stored = await site.data();
   expect(await site.send(0, (data) => (data.seen = [read(data)]))).toBe('failed');
-  expect(await site.data()).toEqual({ user: 'bob', cart: 1, count: 0 });
+  expect(await site.data()).toEqual(stored);
   await expect.poll(() => site.errors).toEqual(['session-conflict']);
+});
+
+it('a loaded session can be cloned and printed like that of the exact adapter', async () => {
+  const describe: Handler = (data) => {
+    data.cart = [1];
+    const copies = [structuredClone(data), deserialize(serialize(data)), { ...data }];
+    return {
+      copies: copies.map(({ cookie, ...fields }) => [cookie.path, fields]),
+      names: Reflect.ownKeys(data),
+      isProxy: types.isProxy(data),
+      isSession: data instanceof Object(session).Session,
+      printed: inspect(data, { depth: 0 }),
+    };
+  };
+  const [exact, local] = [await loggedIn('exact'), await loggedIn()];
+  const expected = await exact.send(0, describe);
+  expect(expected).toMatchObject({ isSession: true });
+  expect(await local.send(0, describe)).toEqual(expected);
+});
+
+it('a save after a reload is merged with an overlapping one', async () => {
+  const site = await loggedIn();
+  await site.send(0, async (_, request) => {
+    await promisify(request.session.reload).call(request.session);
+    await site.send(1, addCart);
+    add(Object(request.session));
+    await promisify(request.session.save).call(request.session);
+  });
+  expect(await site.data()).toEqual({ user: 'ada', cart: 1, count: 1 });
 });
 
 it('a merge keeps the lifetime that the earlier request chose', async () => {
@@ -210,10 +277,10 @@ it('an assignment that is stored does not undo later changes at the next save', 
   await site.send(0, async (data, { session }) => {
     data.user = 'bob';
     await promisify(session.save).call(session);
-    await site.send(1, (other) => delete other.user);
+    await site.send(1, assign({ user: null }));
     add(data);
   });
-  expect(await site.data()).toEqual({ count: 1 });
+  expect(await site.data()).toEqual({ user: null, count: 1 });
 });
 
 it('a full store takes invalidations, within a margin', async () => {

@@ -15,7 +15,11 @@ interface Cookie {
 
 interface Request {
   readonly headers: { readonly cookie?: unknown };
-  session?: { readonly cookie?: Cookie; save?(done: Next): unknown } | null;
+  session?: {
+    readonly cookie?: Cookie;
+    save?(done: Next): unknown;
+    reload?(done: Next): unknown;
+  } | null;
   readonly sessionID?: string;
   /** Set by cookie-parser. */
   readonly secret?: unknown;
@@ -37,6 +41,10 @@ interface Fastify {
   addHook(
     name: 'onRequest',
     hook: (request: Request, reply: { raw: Response }, next: Next) => void,
+  ): void;
+  addHook(
+    name: 'onSend',
+    hook: (request: Request, reply: unknown, payload: unknown, next: Next) => void,
   ): void;
   decryptSession(id: string, request: Request, ...rest: unknown[]): void;
   serializeCookie(name: string, value: string, attributes: object): string;
@@ -94,17 +102,35 @@ export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options
         // The library also calls this to report a failed save.
         if (visit.cookie !== undefined) return next(error);
         entered(sessions, visit, request);
-        // The library hashes the whole session in these, which is no read by the application.
-        for (const method of ['end', 'writeHead'] as const) {
-          const call = response[method];
-          const hashing = (...args: unknown[]) =>
-            untracked(request.session, () => Reflect.apply(call, response, args));
-          if (typeof call === 'function') response[method] = hashing;
-        }
+        untrackMethod(response, 'end', () => request.session);
+        untrackMethod(response, 'writeHead', () => request.session);
+        untrackSaves(request);
         next(error);
       }),
     );
   };
+}
+
+/** express-session hashes the whole session in some methods, which is no read by the application. */
+function untrackMethod(owner: object, name: string, sessionOf: () => Request['session']): void {
+  const method: unknown = Reflect.get(owner, name);
+  if (typeof method !== 'function') return;
+  Reflect.set(owner, name, (...args: unknown[]) =>
+    untracked(sessionOf(), () => Reflect.apply(method, owner, args)),
+  );
+}
+
+/** The library gives each loaded object its own `save` and `reload`, also the one that a reload makes. */
+function untrackSaves(request: Request): void {
+  const { session } = request;
+  if (!session || !Object.hasOwn(session, 'reload')) return;
+  untrackMethod(session, 'save', () => session);
+  const reload = session.reload!.bind(session);
+  session.reload = (done) =>
+    reload((...results) => {
+      if (request.session !== session) untrackSaves(request);
+      done(...results);
+    });
 }
 
 /** The library stores a session when the response ends, but a browser may have all of a stream before then. */
@@ -137,6 +163,10 @@ export function wrapFastify(library: FastifyLibrary, { sessions, crypto, options
       visits.set(request, visit);
       during(sessions, visit, next);
     });
+    // The library's own hook comes next.
+    fastify.addHook('onSend', (request, _reply, _payload, next) =>
+      untracked(request.session, next),
+    );
     library(fastify, options, (error) => {
       if (error) return done(error);
       stamper = stamperOf(crypto, Object(options.secret).sign?.('stamp') ?? options.secret);
@@ -179,9 +209,8 @@ function reread(
 /** Fastify has made its object from what was read. */
 function adopted(sessions: LocalSessions, visit: Visit, request: Request): void {
   entered(sessions, visit, request);
-  if (request.session && visit.loaded)
-    request.session = sessions.adopt(visit.loaded, request.session);
   followReloads(sessions, visit.stamper, request);
+  if (request.session && visit.loaded) sessions.adopt(visit.loaded, request.session);
 }
 
 function during(sessions: LocalSessions, visit: Visit, read: () => void): void {
@@ -225,7 +254,7 @@ function enter(
 
 function entered(sessions: LocalSessions, visit: StampedVisit, { session }: Request): void {
   sessions.entering = undefined;
-  visit.cookie = session?.cookie;
+  visit.cookie = cookieIn(session);
 }
 
 /** The `Set-Cookie` header for the session's stamp, unless the browser has it or is already sent it. */
@@ -240,9 +269,13 @@ function stampHeader(stamping: Stamping, exchange: Exchange): string | undefined
   const attributes =
     stamp === ''
       ? { ...visit.cookie.toJSON(), expires: new Date(0) }
-      : (request.session?.cookie?.toJSON?.() ?? visit.cookie.toJSON());
+      : (cookieIn(request.session)?.toJSON?.() ?? visit.cookie.toJSON());
   visit.sent = { stamp, header: stamping.serialize(`${stamping.name}.stamp`, stamp, attributes) };
   return visit.sent.header;
+}
+
+function cookieIn(session: Request['session']): Cookie | undefined {
+  return untracked(session, () => session?.cookie);
 }
 
 function cookiesOf(response: Response): string[] {

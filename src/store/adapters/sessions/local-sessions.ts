@@ -6,7 +6,6 @@ import { ChurnMap } from '../../../base/churn-map.ts';
 import type { Logger } from '../../../ports/logger.ts';
 import type { Store } from '../../store.ts';
 import { Extensions } from './extensions.ts';
-import { FieldUse, tracked } from './field-use.ts';
 import { Mirror, type MirrorSettings } from './mirror.ts';
 import { type Loaded, OpenSession, type SessionHost } from './open-session.ts';
 import { Overlaps } from './overlaps.ts';
@@ -32,7 +31,7 @@ export class LocalSessions implements Sessions {
   readonly #host: SessionHost;
   readonly #mirror: Mirror;
   readonly #extensions: Extensions;
-  /** By the result of `get`, the library's object, and the application's view of it. */
+  /** By the result of `get`, and by the library's object. */
   readonly #open = new WeakMap<SessionContent, OpenSession>();
   readonly #destroying = new ChurnMap<string | undefined, Promise<void>>();
 
@@ -55,14 +54,11 @@ export class LocalSessions implements Sessions {
     return local ?? this.#readExactly(id, visit);
   }
 
-  adopt<Session extends SessionContent>(loaded: SessionContent, session: Session): Session {
+  adopt(loaded: SessionContent, session: SessionContent): void {
     const open = this.#open.get(loaded);
-    if (open === undefined || this.#open.has(session)) return session;
-    open.object = session;
-    open.use = new FieldUse();
-    const view = tracked(session, open.use);
-    this.#open.set(session, open).set(view, open);
-    return view;
+    if (open === undefined || this.#open.has(session)) return;
+    open.track(session);
+    this.#open.set(session, open);
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {

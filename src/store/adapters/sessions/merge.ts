@@ -30,7 +30,7 @@ export function changedFields(before: object, after: object): string[] {
 }
 
 /**
- * Undefined if the request read a field that has changed.
+ * Undefined if the request may have read a field that has changed.
  *
  * @param use undefined if unknown, and then every field counts as read
  */
@@ -40,8 +40,14 @@ export function merge(versions: Versions, use: FieldUse | undefined): Merged | u
   // An assignment counts even if it changed nothing here, or another login's value would stay beside ours.
   const assigned = missed.filter((name) => use?.assigned.has(name));
   const fields = [...new Set([...changedFields(base, own), ...assigned])];
-  const wasRead = (name: string): boolean => !use || use.hasListed || use.read.has(name);
-  if (fields.length > 0 && missed.some(wasRead)) return undefined;
+  // Tests of a field's presence and deletions of an absent one cannot be seen, so they are assumed where
+  // they would do harm: the field is gone, or the request may have meant to replace or clear the new one.
+  const isIndependent = fields.every((name) => Object.hasOwn(own, name) && !missed.includes(name));
+  const mayHaveRead = (name: string): boolean => {
+    const [wasAdded, wasRemoved] = [!Object.hasOwn(base, name), !Object.hasOwn(stored, name)];
+    return !use || use.hasRead(name) || wasRemoved || (wasAdded && !isIndependent);
+  };
+  if (fields.length > 0 && missed.some(mayHaveRead)) return undefined;
 
   const merged = new Map(Object.entries(stored));
   for (const name of fields) {

@@ -6,7 +6,7 @@
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
 import { jsonText } from '../../keys/formats.ts';
-import type { FieldUse } from './field-use.ts';
+import { FieldUse } from './field-use.ts';
 import { merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
@@ -32,9 +32,6 @@ const cookieSettingsOf = ({ cookie }: SessionContent): string => contentsOf({ co
 
 export class OpenSession {
   readonly id: string;
-  /** The library's object, whose fields can be read without being tracked. */
-  object: SessionContent;
-  use: FieldUse | undefined;
   /** What it was read as, or last given to a write as. */
   contents: string | undefined;
   /** The mirror's count of writes at that time. */
@@ -47,6 +44,9 @@ export class OpenSession {
   /** Whether the record has another request's cookie settings, which a touch must not undo. */
   hasOthersCookie = false;
   readonly #host: SessionHost;
+  readonly #untracked: SessionContent;
+  /** Undefined for a session that no library has loaded. */
+  #use: FieldUse | undefined;
   /** A record of the session as this request read or last saved it. Undefined while it is new. */
   #baseText: string | undefined;
   /** Undefined once the request is known to have missed only overlapping changes. */
@@ -55,11 +55,16 @@ export class OpenSession {
   constructor(host: SessionHost, id: string, object: SessionContent, loaded?: Loaded) {
     this.#host = host;
     this.id = id;
-    this.object = object;
+    this.#untracked = object;
     this.contents = loaded?.contents;
     this.seen = loaded?.seen;
     this.#baseText = loaded?.seen.text;
     this.#localRead = loaded?.localRead;
+  }
+
+  /** The session's present fields. Reading them does not count as a read by the request. */
+  get object(): SessionContent {
+    return this.#use?.copy() ?? this.#untracked;
   }
 
   get ttlMs(): number {
@@ -73,6 +78,11 @@ export class OpenSession {
     );
   }
 
+  /** Follows the object that the library has made for the application. */
+  track(session: SessionContent): void {
+    this.#use = new FieldUse(session);
+  }
+
   /** @returns the revision, if the save was stored */
   save(contents: string, generation: string | undefined): Promise<unknown> {
     const { map, overlaps } = this.#host;
@@ -80,7 +90,7 @@ export class OpenSession {
     // The application may change its object while the save waits.
     const text = jsonText({ value: this.object });
     const own: SessionContent = JSON.parse(text).value;
-    const assigned = [...(this.use?.assigned ?? [])];
+    const assigned = [...(this.#use?.assigned ?? [])];
     const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored);
     return this.#write(contents, async (known) => {
       const isNew = this.#baseText === undefined && generation === undefined;
@@ -88,7 +98,7 @@ export class OpenSession {
         ? await map.write(id, own, ttlMs)
         : await overlaps.settled(replaceSession(map, { id, known, generation, draftFor }));
       this.#baseText = text;
-      for (const name of assigned) this.use?.assigned.delete(name);
+      for (const name of assigned) this.#use?.assigned.delete(name);
       return seen;
     });
   }
@@ -132,7 +142,7 @@ export class OpenSession {
   ): Promise<Draft<SessionContent>> {
     const { overlaps } = this.#host;
     const base = this.#baseText && JSON.parse(this.#baseText).value;
-    const merged = base && merge({ base, own: { ...own }, stored: { ...stored.value } }, this.use);
+    const merged = base && merge({ base, own: { ...own }, stored: { ...stored.value } }, this.#use);
     if (!merged) {
       await this.#checkWasCurrent(stored);
       this.hasOthersCookie = false;
@@ -152,7 +162,9 @@ export class OpenSession {
   async #checkWasCurrent(stored: Found<SessionContent>): Promise<void> {
     if (this.#localRead === undefined) return;
     if (!(await this.#host.overlaps.wasCurrent(this.#localRead, stored)))
-      throw conflict('the request read a field that an earlier request had changed');
+      throw conflict(
+        'the request used an outdated copy of a field that another request had changed',
+      );
     this.#localRead = undefined;
   }
 }

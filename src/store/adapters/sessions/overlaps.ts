@@ -2,8 +2,12 @@
  * Tells the changes that overlapped a request from those that its copy lacked. An exact read can miss the
  * former too, but never a save that was acknowledged before the request began.
  *
- * Revisions cannot tell them apart. So each save records when it settles, and is not acknowledged before
- * then. A request that began earlier than that overlapped it.
+ * No exact test exists. A local read sends no message, so the reader gets the same messages, stamps and
+ * revisions whether a save was acknowledged just before it or just after. A later check cannot date the read.
+ * Only a round trip before each read, or a save that waits for every copy, would order the two.
+ *
+ * So each save records when it settles, and is not acknowledged before then. A request that began earlier
+ * than that overlapped it. If a save takes longer, a request that begins meanwhile counts as outdated.
  */
 import type { RetryingClient } from '../../runtime/retrying-client.ts';
 import { changedFields } from './merge.ts';

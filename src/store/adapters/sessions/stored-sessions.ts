@@ -14,8 +14,8 @@ export interface SessionContent {
 export interface Sessions {
   readonly map: SessionMap<SessionContent>;
   get(id: string): SessionContent | Promise<SessionContent | undefined>;
-  /** The library has made its own object from the result of `get`. Returns the one for the application. */
-  adopt<Session extends SessionContent>(loaded: SessionContent, session: Session): Session;
+  /** The library has made its own object from the result of `get`. */
+  adopt(loaded: SessionContent, session: SessionContent): void;
   /** @param generation makes the save conditional, see `replaceSession` */
   set(id: string, session: SessionContent, generation?: string): Promise<void>;
   touch(id: string, session: SessionContent): Promise<void> | undefined;
@@ -72,9 +72,8 @@ export class StoredSessions implements Sessions {
     return found?.value;
   }
 
-  adopt<Session extends SessionContent>(loaded: SessionContent, session: Session): Session {
+  adopt(loaded: SessionContent, session: SessionContent): void {
     this.#remember(session, this.#seen.get(loaded));
-    return session;
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
