@@ -39,6 +39,8 @@ interface Count {
   known: number;
   /** Admitted, but not in `known`. Negative while reserved points are unused. */
   owed: number;
+  /** The largest admitted call, which may be owed even if it exceeds the slack. */
+  costMax: number;
   /** The points that this process has denied. */
   denied: number;
   report: 'none' | 'in-flight' | 'late';
@@ -67,11 +69,11 @@ function verdictOf(count: Count, cost: number, policy: Policy): Verdict {
   return count.owed <= 0 || count.owed + cost <= policy.slack ? 'admit' : 'unknown';
 }
 
-/** An evicted key gains at most one slack: the store has the rest of its count, and reminds this process. */
+/** An evicted key gains at most one slack or call: the store has the rest of its count, and reminds this process. */
 function activityOf(count: Count, { points, slack }: Policy): 'quiet' | 'reported' | 'busy' {
   // express-slow-down has a limit of 0, so even a single visit is a denial.
   const wasDenied = count.denied > (points === 0 ? 1 : 0);
-  const hasDebt = count.report !== 'none' || count.owed > slack;
+  const hasDebt = count.report !== 'none' || count.owed > Math.max(slack, count.costMax);
   if (wasDenied || hasDebt) return 'busy';
   return count.known === 0 ? 'quiet' : 'reported';
 }
@@ -106,6 +108,7 @@ export class LimitWindow {
     const count = known ?? {
       known: 0,
       owed: 0,
+      costMax: 0,
       denied: 0,
       report: 'none',
       retryAtMs: 0,
@@ -151,8 +154,10 @@ export class LimitWindow {
 
   #apply(count: Count, cost: number, policy: Policy, verdict: Verdict): LimitAnswer {
     const allowed = verdict === 'unknown' ? policy.allowsLate : verdict === 'admit';
-    if (allowed) count.owed += cost;
-    else count.denied += cost;
+    if (allowed) {
+      count.owed += cost;
+      count.costMax = Math.max(count.costMax, cost);
+    } else count.denied += cost;
     const used = usedOf(count, policy);
     const leftMs = allowed ? 0 : Math.max(1, Math.ceil(this.endsMs - this.#core.clock.wallMs()));
     return {

@@ -110,6 +110,19 @@ it.each([100, 5])(
   },
 );
 
+it.each([1, 3])(
+  'a flood too fast to report, at a cost of %i, leaves a low limit on',
+  async (cost) => {
+    const t = setUp({ keysMax: 1_000, points: 5 });
+    for (const keys of [1_000, 20])
+      await t.within(
+        0,
+        Promise.all(numbers(keys).map((at) => t.api.take(`${keys} ${at}`, { cost }))),
+      );
+    expect(await t.within(250, burst(t.api, 20))).toBe(5);
+  },
+);
+
 it('an adapter counts denials without reporting them, also at a limit of 0 in a flood', async () => {
   const t = rig();
   const hits = new RateLimitStore(t.store, { local: true, keysMax: 10 });
