@@ -1,6 +1,7 @@
 /** Makes text fit for an error message or a log line: bounded, and without the credentials that URLs carry. */
 
 const valueCharactersMax = 200;
+const searchedCharactersMax = 200_000;
 const userInfo = /:\/\/[^\s/]*@/g;
 /** Parameters of signed URLs and connection strings, such as `sig`, `api_key` and `AccountKey`. */
 const secretParameter =
@@ -13,9 +14,13 @@ export function shortened(text: string, charactersMax: number): string {
   return `${text.slice(0, half)}…(${text.length - 2 * half} more characters)…${text.slice(-half)}`;
 }
 
-export function withoutCredentials(text: string): string {
-  if (!text.includes('@') && !text.includes('=')) return text;
-  return text.replace(userInfo, '://***@').replace(secretParameter, '$1***');
+/** Hides credentials before it shortens, because a cut could part one from the name that gives it away. */
+export function withoutCredentials(text: string, charactersMax: number): string {
+  if (!text.includes('@') && !text.includes('=')) return shortened(text, charactersMax);
+  const hidden = shortened(text, searchedCharactersMax)
+    .replace(userInfo, '://***@')
+    .replace(secretParameter, '$1***');
+  return shortened(hidden, charactersMax);
 }
 
 /** A value that the caller gave. It may be a mistyped address, so any `user:password@` is hidden. */
@@ -24,7 +29,7 @@ export function quotable(value: string): string {
   const start = /^[^:@]*:\/\//.exec(value)?.[0].length ?? 0;
   const hasPassword = at > start && value.slice(start, at).includes(':');
   const text = hasPassword ? `${value.slice(0, start)}***${value.slice(at)}` : value;
-  return withoutCredentials(shortened(text, valueCharactersMax));
+  return withoutCredentials(text, valueCharactersMax);
 }
 
 /** Like `JSON.parse`, whose own error quotes the text. That may be a key or a token. */

@@ -11,7 +11,7 @@ import {
   wrongValue,
 } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
-import { shortened, withoutCredentials } from '../base/quoting.ts';
+import { withoutCredentials } from '../base/quoting.ts';
 import { warnOnce } from '../base/warnings.ts';
 import { logSettings } from '../engine/log/settings.ts';
 import { isWildcard, parseAddress } from '../engine/peers/address.ts';
@@ -175,7 +175,7 @@ function noPeer(given: unknown): QuorateError {
   const right = "expected an array of members such as { name: 'a', address: '10.0.0.1:7000' }";
   return invalid(
     'peers',
-    `${right}, got ${withoutCredentials(shortened(String(JSON.stringify(given)), 200))}`,
+    `${right}, got ${withoutCredentials(String(JSON.stringify(given)), 200)}`,
   );
 }
 

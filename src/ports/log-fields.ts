@@ -2,7 +2,7 @@
  * What a logger may see. An HTTP client's error holds its request, with headers and body, so a logger gets a
  * copy with only the name, message, code, stack and causes.
  */
-import { shortened, withoutCredentials } from '../base/quoting.ts';
+import { withoutCredentials } from '../base/quoting.ts';
 import { isError } from '../base/type-checks.ts';
 import type { LogFacts } from './logger.ts';
 
@@ -27,7 +27,7 @@ export function loggable(fields: LogFacts): LogFacts {
 }
 
 function cleaned<Value>(value: Value, charactersMax = textCharactersMax): Value | string {
-  return typeof value === 'string' ? withoutCredentials(shortened(value, charactersMax)) : value;
+  return typeof value === 'string' ? withoutCredentials(value, charactersMax) : value;
 }
 
 function errorOf(thrown: unknown, budget: { left: number }): unknown {

@@ -41,6 +41,7 @@ test.each(Object.keys(loggers))(
       { message: 'status 503', request },
       failure({ message: `status 503 from https://ada:${secret}@host/?api_key=${secret}` }),
       new Error(`status 503 ${'x'.repeat(1_000_000)}`),
+      new Error(`status 503 from https://host/?token=${secret.repeat(2_000)}`),
     ];
     const heard: unknown[] = [];
     const queue = store.queue<number>('q', json(), { attempts: 1 });
@@ -66,6 +67,7 @@ test.each<[string, () => unknown]>([
   ['a user as text', () => connectStore({ endpoints, user: `root:${secret}` as never })],
   ['a key as tls', () => connectStore({ endpoints, tls: secret as never })],
   ['a URL as the store', () => memoryStore().keyspace('', `redis://:${secret}@host` as never)],
+  ['a long signed URL', () => connectStore(`https://host/?sig=${secret.repeat(50)}` as never)],
   ['a long option', () => memoryStore().get('k', { signal: long as never })],
   [
     'a value that is not JSON',
