@@ -4,7 +4,7 @@ import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { type Journal, journalOf, readPage, type Step, stepCount } from './journal.ts';
 import { openNativeQueue } from './open-queue.ts';
-import { type StepKeys, stepKeysOf } from './step-keys.ts';
+import { rejectIfKeysDiffer, type StepKeys, stepKeysOf } from './step-keys.ts';
 import type { Recorded } from './steps.ts';
 import { requireClaim } from './work.ts';
 
@@ -39,14 +39,19 @@ export const readJournal = rule({
     /** What the caller has read before, and needs only the changes to. */
     known: is.optional(is.object({ ended: is.count, version: is.count })),
     page: is.count,
+    /** The worker knows `keys` and `formerId`. */
+    readsKeys: is.optional(is.flag),
   }),
+  needs: ({ readsKeys }) => (readsKeys === undefined ? undefined : 'release-0.7'),
   // Only the worker that resumes a run passes its claim's token.
   isEssential: (args) => Object.hasOwn(args, 'token'),
-  run(view, { queue, id, token, known, page: first }): JournalPart {
+  run(view, { queue, id, token, known, page: first, readsKeys }): JournalPart {
     const layout = openNativeQueue(view, 'read', queue, 'durable steps');
     const item = token === undefined ? layout.find(id) : requireClaim(layout, { id, token });
     const journal = item && journalOf(layout, item);
     if (journal === undefined) return { steps: [] };
+    const isFirstRead = token !== undefined && known === undefined && first === 0;
+    if (isFirstRead && !readsKeys) rejectIfKeysDiffer(layout, item!);
     const { pages = [], lingerMs, ended, lost, version, epoch, suspended, passed } = journal;
     const after = known?.ended ?? 0;
     const isNew = ({ order }: Step): boolean => order === undefined || order > after;
@@ -59,7 +64,6 @@ export const readJournal = rule({
       steps.push(...readPage(layout, item!, page).filter(isNew));
       size += summary.size;
     }
-    const isFirstRead = token !== undefined && known === undefined && first === 0;
     const isLast = page >= pages.length;
     return {
       steps: isLast ? steps.concat(journal.steps.filter(isNew)) : steps,

@@ -75,6 +75,7 @@ export interface GrantDetails extends Readonly<Traits> {
   readonly cuts?: number | undefined;
   /** See `RecordItem`. */
   readonly formerId?: ByteString | undefined;
+  readonly hasStepKeys?: boolean | undefined;
   /** The cluster times of the log entries that pushed and claimed it. */
   readonly pushedMs?: number | undefined;
   readonly startedMs?: number | undefined;

@@ -2,7 +2,8 @@
  * What keeps one idempotency key to one effect when a retry cuts steps. It is a record beside the journal,
  * which only runs have that failed after a map, or were retried `from` a step. The stored layout must stay compatible.
  */
-import type { ByteString } from '../byte-string.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { type ByteString, toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { editJournal, type Items, journalOf } from './journal.ts';
 import type { RecordItem } from './queue-state.ts';
@@ -77,6 +78,26 @@ export function deleteStepKeys(items: Items, item: RecordItem): void {
 /** Whether the latest retry that cut this step, after it had succeeded, asked for a new key. */
 export function isRenewed(items: Items, item: RecordItem, ref: StepRef): boolean {
   return stepKeysOf(items, item)?.steps[keyOf(ref)]?.isRenewed === true;
+}
+
+/**
+ * For a worker before release 0.7, which derives every key from the item's id and the step's position.
+ * @throws QuorateError `native-store-required` if that gives other keys, so that its attempt fails
+ */
+export function rejectIfKeysDiffer(items: Items, item: RecordItem): void {
+  const { steps = {}, maps = {} } = stepKeysOf(items, item) ?? {};
+  const hasChosenKeys = Object.values(steps).some(
+    ({ renewal, cuts }) => renewal !== undefined || cuts !== undefined,
+  );
+  const hasMovedItems = Object.values(maps).some(({ slots }) =>
+    slots?.some((slot, index) => slot !== index),
+  );
+  if (!hasChosenKeys && !hasMovedItems && item.formerId === undefined) return;
+  throw new QuorateError(
+    'native-store-required',
+    `this worker would use the wrong idempotency keys for the retried item "${toText(item.id)}": upgrade it to Quorate 0.7, and retry the item`,
+    { details: { feature: 'release-0.7' } },
+  );
 }
 
 /** Call it when a retry cuts steps, before the item's `retries` and `cuts` count it. */

@@ -158,6 +158,7 @@ export const claimItems = rule({
           generation,
           cuts,
           formerId: item.formerId,
+          hasStepKeys: item.hasStepKeys,
           pushedMs: item.pushedMs,
           startedMs: item.startedMs,
           ...traitsOf(item),

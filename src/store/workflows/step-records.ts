@@ -140,13 +140,22 @@ export class StepRecords {
   }
 
   async #read(ended: number, version = 0, page = 0): Promise<JournalPart | undefined> {
-    const { context, claim } = this.#link.host;
+    const { context, claim, details } = this.#link.host;
+    // Only members that accept this field send those details.
+    const readsKeys = details.hasStepKeys || details.formerId !== undefined || undefined;
     const { core, queue } = context;
     const known =
       this.#steps.size === 0 || this.header.ended === undefined ? undefined : { ended, version };
     const reply = await this.#commands.request('load the steps of a queue item', () =>
       this.isCurrent
-        ? core.executor.run(readJournal, { queue, id: claim.id, token: claim.token, known, page })
+        ? core.executor.run(readJournal, {
+            queue,
+            id: claim.id,
+            token: claim.token,
+            known,
+            page,
+            readsKeys,
+          })
         : core.executor.run(readSteps, {
             queue,
             claim,

@@ -1,5 +1,6 @@
 /** One idempotency key never covers two effects, whatever a retry cuts. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { readJournal } from '../../../src/primitives/queue/journal-reads.ts';
 import { json, PermanentError, type RetryOptions, type WorkflowRun } from '../../../src/store.ts';
 import { rejects, rig } from '../support/rig.ts';
 
@@ -187,5 +188,25 @@ it('a child with a chosen id starts over only for the retry that asks for new ke
   const t = await failed('child with an id', (_, { pay, fail }) => pay('order').then(fail));
   await t.retry({ from: 'pay', keys: 'new' });
   await t.retry({ from: 'pay' });
+  expect(t.keysOf('order').size).toBe(2);
+});
+
+it('a worker that knows no `keys` fails the run instead of paying with the old key', async () => {
+  const t = await failed('step', saga);
+  const { run } = readJournal;
+  const olderWorker = vi
+    .spyOn(readJournal, 'run')
+    .mockImplementation((view, args, blobs) => run(view, { ...args, readsKeys: undefined }, blobs));
+  onTestFinished(() => olderWorker.mockRestore());
+  await t.retry({ from: 'ship' });
+  expect((await t.flow.get('a'))?.error).toBe('bad');
+  await t.retry({ from: 'pay', keys: 'new' });
+  await t.pass(60_000);
+  expect([t.requests.length, (await t.flow.get('a'))?.error]).toEqual([
+    1,
+    expect.stringContaining('upgrade it'),
+  ]);
+  olderWorker.mockRestore();
+  await t.retry({});
   expect(t.keysOf('order').size).toBe(2);
 });
