@@ -5,26 +5,36 @@
 
 import { parseJson, stringifyJson } from '../../base/json.ts';
 import { latin1 } from '../../base/latin1.ts';
+import { journalSizeMax } from '../../primitives/queue/journal.ts';
 import type { MapList } from '../../primitives/queue/step-keys.ts';
 import { idHash } from '../items/derived-ids.ts';
 
 const digestLength = 16;
+/** Covers any list that steps have returned. Items that share a large object can be far larger as JSON. */
+const textsSizeMax = journalSizeMax;
 
 export class MapSlots {
   readonly #path: string;
   readonly #earlier: MapList | undefined;
-  /** Taken at the start, because a branch may change its item. Only a retry or a failure needs their digests. */
-  readonly #texts: readonly string[];
+  /** Of the first items, taken at the start, because a branch may change its item. */
+  readonly #texts: string[] = [];
+  /** The items beyond `textsSizeMax`. */
+  readonly #rest: readonly unknown[];
   readonly #slots: readonly number[] | undefined;
 
   /** @param earlier the list that the map had when the run last failed */
   constructor(path: string, items: readonly unknown[], earlier: MapList | undefined) {
     this.#path = path;
     this.#earlier = earlier;
-    this.#texts = items.map(textOf);
-    this.#slots = earlier?.isOpen
-      ? slotsByValue(earlier.digests, this.#texts.map(digestOf))
-      : earlier?.slots;
+    const texts = this.#texts;
+    for (
+      let size = 0;
+      texts.length < items.length && size < textsSizeMax;
+      size += texts.at(-1)!.length
+    )
+      texts.push(textOf(items[texts.length]));
+    this.#rest = items.slice(texts.length);
+    this.#slots = earlier?.isOpen ? slotsByValue(earlier.digests, this.#digests()) : earlier?.slots;
   }
 
   slotOf(index: number): number {
@@ -39,9 +49,13 @@ export class MapSlots {
     const earlier = this.#earlier;
     if (earlier !== undefined && !earlier.isOpen) return undefined;
     const digests = [...(earlier?.digests ?? [])];
-    for (const [index, text] of this.#texts.entries())
-      digests[this.slotOf(index)] ??= digestOf(text);
+    for (const [index, digest] of this.#digests().entries()) digests[this.slotOf(index)] ??= digest;
     return { path: this.#path, digests, slots: this.#slots };
+  }
+
+  /** Only a retry or a failure needs them. */
+  #digests(): string[] {
+    return [...this.#texts.map(digestOf), ...this.#rest.map((item) => digestOf(textOf(item)))];
   }
 }
 

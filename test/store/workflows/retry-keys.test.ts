@@ -1,6 +1,7 @@
 /** One idempotency key never covers two effects, whatever a retry cuts. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { readJournal } from '../../../src/primitives/queue/journal-reads.ts';
+import { MapSlots } from '../../../src/store/workflows/map-slots.ts';
 import { json, PermanentError, type RetryOptions, type WorkflowRun } from '../../../src/store.ts';
 import { rejects, rig } from '../support/rig.ts';
 
@@ -209,4 +210,13 @@ it('a worker that knows no `keys` fails the run instead of paying with the old k
   olderWorker.mockRestore();
   await t.retry({});
   expect(t.keysOf('order').size).toBe(2);
+});
+
+it('a map copies only so much of its items, and still tells the others apart', () => {
+  const large = 'x'.repeat(2 ** 25);
+  const toJSON = vi.fn(() => 'late');
+  const slots = new MapSlots('m/0', [large, { toJSON }], undefined);
+  expect(toJSON).not.toHaveBeenCalled();
+  const retried = new MapSlots('m/0', ['late', 'new'], { ...slots.changedList()!, isOpen: true });
+  expect([retried.slotOf(0), retried.slotOf(1)]).toEqual([1, 2]);
 });
