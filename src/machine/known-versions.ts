@@ -38,7 +38,7 @@ export function checkFacts(definition: DefinitionFacts, metadata: MachineFacts):
   if (version === 0) return;
   const own = partsOf(knownVersion(definition, version).state);
   if (sameParts(own, parts)) return;
-  const text = `the stored state has ${partsText(parts)}, but the machine defines ${partsText(own)}`;
+  const text = `the stored state has ${partsText(parts)}, but the machine defines ${partsText(own)}: add, rename or remove a state field only with a new \`version\``;
   throw new QuorateError('wrong-machine', text);
 }
 

@@ -38,6 +38,7 @@ export class MachineState {
   readonly #plainNames: readonly string[];
   /** The encoded plain values (non-collection fields), as the last command left them. */
   #plain: readonly Uint8Array[];
+  /** `#plain` holds these very arrays until a command changes the value. */
   readonly #initialPlain: readonly Uint8Array[];
   /** The state object passed to commands. */
   readonly forCommands: Record<string, unknown> = {};
@@ -108,7 +109,7 @@ export class MachineState {
     const plain = this.#plainNames.map((name, i) => ({
       name,
       hash: entryHash(textHash(name) >>> 0, 0, this.#plain[i]!),
-      isInitial: equalBytes(this.#plain[i]!, this.#initialPlain[i]!),
+      isInitial: this.#plain[i] === this.#initialPlain[i],
     }));
     return [...collections, ...plain];
   }
@@ -231,7 +232,7 @@ export class MachineState {
     const at = this.#plainNames.indexOf(name);
     if (at < 0)
       throw new QuorateError('snapshot-damaged', `the machine has no state field ${name}`);
-    this.#plain = this.#plain.with(at, bytes);
+    if (!equalBytes(this.#plain[at]!, bytes)) this.#plain = this.#plain.with(at, bytes);
     this.#setPlain();
   }
 

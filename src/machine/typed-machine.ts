@@ -261,8 +261,17 @@ export class TypedMachine<
   hash(): number {
     // Leave the state out before the first command: it is a placeholder that varies with the
     // definition.
+    return this.#withVersions(this.activeVersion === 0 ? 0 : this.#state.hash);
+  }
+
+  /** @internal */
+  writtenHash(): number {
+    const written = this.fieldHashes().filter(({ isInitial }) => !isInitial);
+    return this.#withVersions(written.reduce((sum, { hash }) => addHash(sum, hash), 0));
+  }
+
+  #withVersions(state: number): number {
     const { active, announced } = this.#versions;
-    const state = active === 0 ? 0 : this.#state.hash;
     let sum = addHash(state, entryHash(1, active, undefined));
     for (const [member, version] of announced) {
       sum = addHash(sum, entryHash(2, member, version));

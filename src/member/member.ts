@@ -343,6 +343,11 @@ export class Member implements TypedGroupHost {
       if (this.#addsWhileStarting(name)) await this.#checkOpenGroups(options);
       return await this.#groups.open(name, stated, enter);
     } catch (error) {
+      // Only a member that stops takes back its claim on the backup.
+      if (isMisfit(error) && !this.isClosing && this.engine.holdsRequests) {
+        this.stop(error);
+        await this.closed;
+      }
       throw await this.#startError(error);
     }
   }

@@ -22,12 +22,14 @@ export interface LedgerTraits {
   /** Further commands, which change nothing. */
   readonly extras?: readonly string[];
   readonly on?: 'memory' | 'disk';
+  /** Further state fields, which no command writes. */
+  readonly fields?: object;
   readonly from?: AnyDefinition;
 }
 
 /** A machine that records payments by id. With `from`, it is the next version of that one. */
 export function ledger(traits: LedgerTraits = {}): AnyDefinition {
-  const { amount = 10, command = 'pay', extras = [], on = 'memory', from } = traits;
+  const { amount = 10, command = 'pay', extras = [], on = 'memory', fields, from } = traits;
   type State = { paid: Map<number, number> };
   const pay = ({ paid }: State, id: number): number => {
     paid.set(id, amount);
@@ -35,7 +37,7 @@ export function ledger(traits: LedgerTraits = {}): AnyDefinition {
   };
   return (machine as (parts: object) => AnyDefinition)({
     ...(from && { version: from.version + 1, from }),
-    state: { paid: map<number, number>({ on }) },
+    state: { paid: map<number, number>({ on }), ...fields },
     commands: { [command]: pay, ...Object.fromEntries(extras.map((name) => [name, () => name])) },
     queries: { all: ({ paid }: State) => [...paid.entries()] },
   });

@@ -56,6 +56,65 @@ scenario('`repair` lets a lone member accept a replay that differs', async (flee
   expect(await totalOf(await fleet.add({ account: edited }, { repair: true }))).toBe(27);
 });
 
+scenario('the advice to a lone member whose replay differs works', async (fleet) => {
+  await pay(await fleet.add({ account }), 'account', 3);
+  await fleet.stopAll();
+  const next = ledger({ from: edited });
+  expect((await fleet.start({ account: next })).error?.message).toContain('`repair: true`');
+  await fleet.add({ account: next }, { repair: true });
+  await fleet.stopAll();
+  for (let n = 0; n < 2; n++) expect(await totalOf(await fleet.add({ account: next }))).toBe(27);
+});
+
+scenario('unwritten fields can be added, changed and removed in rolling deploys', async (fleet) => {
+  for (let n = 0; n < 3; n++) await fleet.add({ account });
+  let count = 0;
+  for (const fields of [{ note: 'a' }, { note: 'b' }, {}]) {
+    for (const old of [...fleet.apps]) {
+      await (await fleet.add({ account: ledger({ fields }) })).groups.account!.commands.pay!(
+        count++,
+      );
+      await fleet.cluster.sleep(1_500);
+      for (const app of fleet.apps) expect(await totalOf(app)).toBe(10 * count);
+      await fleet.stop(old);
+    }
+  }
+});
+
+scenario(
+  'a start that a snapshot rejects names `version`, and leaves the record as it was',
+  async (fleet) => {
+    await pay(await fleet.add({ account }), 'account', 100);
+    await fleet.deploy({ account, other: account });
+    await fleet.stopAll();
+    const { claim, state, epoch } = fleet.cluster.record!;
+    const { error } = await fleet.start({ account: ledger({ fields: { note: '' } }) });
+    expect(error).toMatchObject({ code: 'wrong-machine', message: diverged.message });
+    const after = fleet.cluster.record!;
+    expect([after.claim, after.state, after.epoch]).toEqual([claim, state, epoch]);
+  },
+  compacting,
+);
+
+scenario(
+  'a command that most voters have been rolled back from waits, and stops none of them',
+  async (fleet) => {
+    for (let n = 0; n < 3; n++) await fleet.add({ account: ledger({ extras: ['refund'] }) });
+    const [first, second, last] = fleet.apps as [App, App, App];
+    const { commands } = last.groups.account!;
+    await commands.refund!();
+    await pay(last, 'account', 100);
+    for (const old of [first, second]) {
+      await fleet.add({ account });
+      await fleet.stop(old);
+    }
+    const refund = commands.refund!(undefined, { timeoutMs: 100 });
+    await expect(refund).rejects.toMatchObject({ code: 'version-not-active' });
+    for (const app of fleet.apps) expect(await totalOf(app)).toBe(1_000);
+  },
+  compacting,
+);
+
 scenario('replicas that all crashed before a hash was logged become ready again', async (fleet) => {
   for (let n = 0; n < 3; n++) await fleet.add({ account });
   const crashed = [...fleet.apps];

@@ -79,6 +79,17 @@ test.each([
   expect(await balances(define(edit), define(edit))).toEqual([10, 10]);
 });
 
+test('a field that has returned to its initial value counts as written', () => {
+  const account = define().create();
+  for (const [at, cents] of [10, -10].entries())
+    account.apply(account.encode('deposit', cents) as Uint8Array, {
+      index: at + 2,
+      term: 1,
+      timeMs: 0,
+    });
+  expect(account.fieldHashes().map(({ isInitial }) => isInitial)).toEqual([false, true]);
+});
+
 test('the logged hashes never change, because stored logs hold them', () => {
   const filled = machine({
     state: {

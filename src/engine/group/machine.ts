@@ -107,7 +107,7 @@ export interface PartFacts {
 export interface FieldHash {
   readonly name: string;
   readonly hash: number;
-  /** Whether the field has the value that it starts with. */
+  /** Whether the field has the value that it starts with, and is not known to have had another. */
   readonly isInitial: boolean;
 }
 
@@ -160,6 +160,8 @@ export interface Machine {
   hash?(features?: Features): number;
   /** @internal Hashes that stay valid across releases, so that they can be logged and compared on replay. */
   fieldHashes?(): readonly FieldHash[];
+  /** @internal Like `hash`, but without the fields that no command has written. */
+  writtenHash?(): number;
   /**
    * Describes the snapshot format for backups. The default kind, `custom`, can be restored into any
    * other `custom` machine.

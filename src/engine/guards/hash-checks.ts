@@ -15,9 +15,8 @@
  * An inconclusive check (a member offline, a leader change) is covered by the next. Idle groups do
  * not change and are not checked.
  */
-import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
-import { QuorateError } from '../../base/errors.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import { hasRelease } from '../../base/features.ts';
 import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { callKinds, encodeForward } from '../call-kinds.ts';
@@ -30,6 +29,8 @@ import { handOver } from '../group/transfers.ts';
 import type { GroupId } from '../ids.ts';
 import type { CallResult } from '../peers/calls.ts';
 import type { Abstentions } from './abstentions.ts';
+import { type Divergence, divergedError, replayError } from './divergence-errors.ts';
+import { decodeReport, encodeReport } from './hash-report.ts';
 import { checksMax, HashTally, type HashVerdict } from './hash-tally.ts';
 import { decodeHashes, differingField, encodeHashes, type LoggedHashes } from './logged-hashes.ts';
 import type { Quarantine } from './quarantine.ts';
@@ -240,10 +241,10 @@ export class HashChecks {
     const field = differingField(fields, own);
     if (field !== undefined) {
       const { repair } = this.#context;
-      const error = this.#replayError(replica, index, field);
+      const isAlone = this.#parts.system.state.members.length < 2;
+      const error = replayError(this.#divergence(replica.id, index), { field, isAlone });
       const isOwnLog = entryIndex <= replica.replayEnd;
       if (isOwnLog && !repair) throw error;
-      const isAlone = this.#parts.system.state.members.length < 2;
       if (!repair || !isAlone) return this.#setApart(replica, index, error);
       const text = 'the replay changed the state; continuing because of `repair`';
       if (!group.isExcused) this.#context.logLine('error', { group: replica.id, err: error }, text);
@@ -257,14 +258,21 @@ export class HashChecks {
     const { self, peers } = this.#context;
     const { leader, id } = replica;
     const hash = replica.machine.hash!(replica.state.features);
+    const writtenHash = replica.machine.writtenHash?.();
     if (leader === self)
-      return group.tally.take(index, { from: self, hash }, (verdict) =>
+      return group.tally.take(index, { from: self, hash, writtenHash }, (verdict) =>
         this.#judged(group, index, verdict),
       );
     // No leader is known while old entries are replayed at startup. One that catches up passes many checks.
     if (leader === NO_MEMBER || (group.reportsInFlight >= 2 * checksMax && !isOwnCheck)) return;
     group.reportsInFlight++;
-    const payload = encodeReport({ group: id, index, hash });
+    const isOlder = !peers.allKnow([leader], 'release-0.7');
+    const payload = encodeReport({
+      group: id,
+      index,
+      hash,
+      writtenHash: isOlder ? undefined : writtenHash,
+    });
     this.#context.call(leader, callKinds.hash, payload, (result) => {
       group.reportsInFlight--;
       if (!result.ok) {
@@ -272,7 +280,6 @@ export class HashChecks {
         return;
       }
       // An earlier release decides a recent check, unless it has stopped leading.
-      const isOlder = !peers.allKnow([leader], 'release-0.7');
       const isImplied = isOlder && isOwnCheck && replica.leader === leader;
       if (result.value.length > 0 || isImplied) this.#judged(group, index, 'agreed');
     });
@@ -280,17 +287,17 @@ export class HashChecks {
 
   /** Handles another member's hash report. */
   report(from: MemberId, payload: Uint8Array, answer: (result: CallResult) => void): void {
-    const { group: id, index, hash } = decodeReport(payload);
+    const { group: id, index, ...hashes } = decodeReport(payload);
     const group = this.#groups.get(id);
     const respond = (verdict: HashVerdict): void =>
       answer(
         verdict === 'diverged'
-          ? { ok: false, error: this.#divergedError(id, index) }
+          ? { ok: false, error: divergedError(this.#divergence(id, index)) }
           : { ok: true, value: verdict === 'agreed' ? agreedBytes : emptyBytes },
       );
     if (group?.replica.role !== 'leader') return respond('undecided');
     if (index <= group.loggedUpTo && !group.tally.has(index)) return respond('undecided');
-    group.tally.take(index, { from, hash }, respond);
+    group.tally.take(index, { from, ...hashes }, respond);
   }
 
   #judged(group: Checked, index: number, verdict: HashVerdict): void {
@@ -307,8 +314,9 @@ export class HashChecks {
     if (logs) this.#propose(group, { index, fields });
   }
 
-  #setApart(replica: Replica, index: number, error = this.#divergedError(replica.id, index)): void {
+  #setApart(replica: Replica, index: number, found?: QuorateError): void {
     if (replica.diverged !== undefined) return;
+    const error = found ?? divergedError(this.#divergence(replica.id, index));
     const fields = { group: replica.id, index, err: error };
     this.#context.logLine(
       'error',
@@ -322,43 +330,8 @@ export class HashChecks {
     if (replica.role === 'leader') handOver(replica, this.#context.peers);
   }
 
-  #nameOf(group: GroupId): string | GroupId {
-    return this.#parts.system.state.groups.find(({ id }) => id === group)?.name ?? group;
+  #divergence(group: GroupId, index: number): Divergence {
+    const record = this.#parts.system.state.groups.find(({ id }) => id === group);
+    return { group, name: record?.name ?? String(group), index };
   }
-
-  #divergedError(group: GroupId, index: number): QuorateError {
-    const text =
-      `the state of group ${this.#nameOf(group)} on this member diverged from the others at index ` +
-      `${index}: members run different code for the same version of its machine, or the ` +
-      `machine is not deterministic. ${advice}`;
-    return new QuorateError('replica-diverged', text, { details: { group, index } });
-  }
-
-  #replayError({ id: group }: Replica, index: number, field: string): QuorateError {
-    const text =
-      `this code replays the log of group ${this.#nameOf(group)} to another state than the agreed ` +
-      `one: the field ${field} differs at index ${index}. A command or an initial value was ` +
-      `changed, or the machine is not deterministic. ${advice}`;
-    return new QuorateError('replica-diverged', text, { details: { group, index, field } });
-  }
-}
-
-const advice = 'To change a machine, raise its `version`, and pass the unchanged one as `from`';
-
-interface Report {
-  readonly group: GroupId;
-  readonly index: number;
-  readonly hash: number;
-}
-
-function encodeReport({ group, index, hash }: Report): Uint8Array {
-  return new ByteWriter(24).number(group).number(index).number(hash).finish();
-}
-
-/** @throws QuorateError `malformed-message` */
-function decodeReport(payload: Uint8Array): Report {
-  const reader = new ByteReader(payload);
-  const report = { group: reader.number(), index: reader.number(), hash: reader.number() };
-  reader.end();
-  return report;
 }

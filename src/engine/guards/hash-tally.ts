@@ -1,5 +1,6 @@
 /** The leader's side of a group's hash checks: it collects the reports, and gives each its verdict. */
 import type { MemberId } from '../../raft/entry.ts';
+import type { StateHashes } from './hash-report.ts';
 import { agreedHash } from './hash-vote.ts';
 
 export type HashVerdict = 'agreed' | 'diverged' | 'undecided';
@@ -9,7 +10,9 @@ type Respond = (verdict: HashVerdict) => void;
 export const checksMax = 4;
 
 interface Check {
+  /** Replicas that differ only in unwritten fields count with the hash of the first of them. */
   readonly hashes: Map<MemberId, number>;
+  readonly reports: Map<MemberId, StateHashes>;
   readonly waiting: Map<MemberId, Respond>;
   agreed: number | undefined;
 }
@@ -28,11 +31,17 @@ export class HashTally {
     return this.#checks.has(index);
   }
 
-  take(index: number, report: { from: MemberId; hash: number }, respond: Respond): void {
+  take(index: number, report: StateHashes & { from: MemberId }, respond: Respond): void {
     const checks = this.#checks;
-    const check = checks.get(index) ?? { hashes: new Map(), waiting: new Map(), agreed: undefined };
+    const check = checks.get(index) ?? {
+      hashes: new Map(),
+      reports: new Map(),
+      waiting: new Map(),
+      agreed: undefined,
+    };
     checks.set(index, check);
-    check.hashes.set(report.from, report.hash);
+    check.hashes.set(report.from, countedHash(check, report));
+    check.reports.set(report.from, report);
     check.waiting.set(report.from, respond);
     if (checks.size > checksMax) {
       const oldest = Math.min(...checks.keys());
@@ -55,4 +64,12 @@ export class HashTally {
       waiting.clear();
     }
   }
+}
+
+function countedHash({ hashes, reports }: Check, { hash, writtenHash }: StateHashes): number {
+  const earlier = [...reports];
+  const twin =
+    earlier.find(([, each]) => each.hash === hash) ??
+    earlier.find(([, each]) => writtenHash !== undefined && each.writtenHash === writtenHash);
+  return twin === undefined ? hash : hashes.get(twin[0])!;
 }

@@ -1,6 +1,7 @@
 /**
  * Keeps a command that was added without a new version out of the log until every member has it. From
- * its first use on it counts as agreed, so a member that lacks it then is the one that stops.
+ * its first use on it counts as agreed, so a member that lacks it then is the one that stops. If that
+ * would cost the group its quorum, as halfway through a rollback, the command waits again.
  */
 import { aborted, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -15,6 +16,7 @@ import {
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
 import { whenResolved } from '../../ports/when-resolved.ts';
+import { majority } from '../../raft/quorum.ts';
 import type { RequestOptions } from '../requests.ts';
 import type { GroupHost } from './group.ts';
 
@@ -53,20 +55,36 @@ export class CommandGate {
     const { definition, activeVersion } = this.#group.machine;
     const needs = definition.commands.get(name)?.since;
     const found = this.#commands;
-    if (found === undefined || needs === undefined || hasCommand(found.agreed, name, needs))
-      return undefined;
+    if (found === undefined || needs === undefined) return undefined;
+    if (hasCommand(found.agreed, name, needs)) return this.#quorumRefusal(found, name);
     // A later version's commands wait for its activation. A group's first command would activate it.
     if (activeVersion > 0 && needs > found.agreed.version) return undefined;
     const lacking = this.#others.filter(
       ({ id }) => !hasCommand(commandsOf(found, id), name, needs),
     );
-    if (lacking.length === 0) {
-      this.#used.add(name);
-      this.#host.commandOffers.update();
-      return undefined;
-    }
+    if (lacking.length > 0) return this.#unavailable(name, lacking);
+    this.#used.add(name);
+    this.#host.commandOffers.update();
+    return undefined;
+  }
+
+  #quorumRefusal({ agreed, offers }: GroupCommands, name: string): QuorateError | undefined {
+    // A later version still runs the commands of the active one.
+    const stopping = offers
+      .filter(({ version, names }) => version === agreed.version && !names.includes(name))
+      .map(({ member }) => member);
+    if (stopping.length === 0) return undefined;
+    const { engine, id: self } = this.#host;
+    const voters = engine.replica(this.#group.id)?.configuration.voters ?? [];
+    const running = voters.filter((id) => id === self || engine.peers.isUp(id));
+    const lacking = this.#others.filter(({ id }) => stopping.includes(id) && running.includes(id));
+    const keepsQuorum = running.length - lacking.length >= majority(voters.length);
+    return lacking.length === 0 || keepsQuorum ? undefined : this.#unavailable(name, lacking);
+  }
+
+  #unavailable(name: string, lacking: readonly { readonly name: string }[]): QuorateError {
     const members = lacking.map((member) => member.name);
-    const text = `the command ${name} of group ${this.#group.name} is unavailable until every member has it, and ${members.join(', ')} lacks it: finish the deploy. To add a command, raise the machine's \`version\``;
+    const text = `the command ${name} of group ${this.#group.name} is unavailable until every member has it, and ${members.join(', ')} lacks it: finish the deploy, or roll it back. To add or remove a command, raise the machine's \`version\``;
     return new QuorateError('version-not-active', text, { details: { command: name, members } });
   }
 

@@ -200,6 +200,7 @@ export class StateChecker {
 const optionalMethods = [
   'hash',
   'fieldHashes',
+  'writtenHash',
   'facts',
   'query',
   'refusal',
