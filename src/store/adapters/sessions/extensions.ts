@@ -31,12 +31,12 @@ export class Extensions {
     return isUrgent ? this.#inFlight.get(open.id) : undefined;
   }
 
-  async #send({ id, ttlMs, object }: OpenSession, seen: Seen): Promise<void> {
+  async #send({ id, ttlMs, cookiePart }: OpenSession, seen: Seen): Promise<void> {
     // An object that outlives its request, as for a WebSocket, has an old revision after one extension.
     const options = this.#extended.has(seen) ? {} : { seen };
     this.#extended.add(seen);
     try {
-      await this.#map.touch(id, ttlMs, withCookieOf(object), options);
+      await this.#map.touch(id, ttlMs, withCookieOf(cookiePart), options);
     } catch (error) {
       this.#client.report({ action: 'extend a session' }, error, hasCode(error, 'closing'));
     }

@@ -52,8 +52,7 @@ export class FieldUse {
     }
   }
 
-  /** A shallow copy, whose fields can be read without being recorded. */
-  copy(): object {
+  #copy(): object {
     return this.paused(() => ({ ...this.#session }));
   }
 
@@ -87,7 +86,7 @@ export class FieldUse {
         if (receiver !== this.#session) return value;
         // Otherwise `console.log()` would print `[Getter/Setter]` for each value.
         if (name === inspectMethod)
-          return () => Object.setPrototypeOf(this.copy(), this.#prototype);
+          return () => Object.setPrototypeOf(this.#copy(), this.#prototype);
         const isFastifysHash = typeof name === 'symbol' && name.description === 'hash';
         if (isFastifysHash) return () => this.paused(() => value.call(receiver));
         this.#noteRead(name);

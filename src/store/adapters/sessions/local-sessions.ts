@@ -63,7 +63,7 @@ export class LocalSessions implements Sessions {
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
     const open = this.#openAs(id, session);
-    const contents = contentsOf(open.object);
+    const contents = open.presentContents();
     // With `resave`, and by default in Fastify, every request saves.
     if (open.seen && open.contents === contents) return this.#touch(open, contents);
     return this.#bypassCopy(open, open.save(contents, generation));
@@ -71,7 +71,7 @@ export class LocalSessions implements Sessions {
 
   touch(id: string, session: SessionContent): Promise<void> | undefined {
     const open = this.#openAs(id, session);
-    return this.#touch(open, contentsOf(open.object));
+    return this.#touch(open, open.presentContents());
   }
 
   destroy(id: string): Promise<void> {
@@ -100,7 +100,7 @@ export class LocalSessions implements Sessions {
   /** Whether a session has changed since its read or last write. Undefined if it has had neither. */
   isChanged(session: SessionContent): boolean | undefined {
     const open = this.#open.get(session);
-    return open && open.contents !== contentsIfJson(open.object);
+    return open && open.contents !== contentsIfJson(open);
   }
 
   /** For a write that the library did not start, and so does not report. */
@@ -119,7 +119,7 @@ export class LocalSessions implements Sessions {
       return mayHaveStamp ? '' : undefined;
     }
     const { id, seen } = open;
-    const contents = contentsIfJson(open.object);
+    const contents = contentsIfJson(open);
     if (contents === undefined) return '';
     const isMatched = visit.matched?.id === id && visit.matched.contents === contents;
     const stamp = isMatched ? visit.stamp : visit.stamper(id, contents);
@@ -189,9 +189,9 @@ export class LocalSessions implements Sessions {
 }
 
 /** The save reports a session that is not JSON, and its error page needs headers too. */
-function contentsIfJson(session: SessionContent): string | undefined {
+function contentsIfJson(open: OpenSession): string | undefined {
   try {
-    return contentsOf(session);
+    return open.presentContents();
   } catch {
     return undefined;
   }

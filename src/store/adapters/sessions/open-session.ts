@@ -6,7 +6,7 @@
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
 import { jsonText } from '../../keys/formats.ts';
-import { FieldUse } from './field-use.ts';
+import { FieldUse, untracked } from './field-use.ts';
 import { merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
@@ -44,7 +44,8 @@ export class OpenSession {
   /** Whether the record has another request's cookie settings, which a touch must not undo. */
   hasOthersCookie = false;
   readonly #host: SessionHost;
-  readonly #untracked: SessionContent;
+  /** The application's object, so reads of it must be `untracked`. */
+  #object: SessionContent;
   /** Undefined for a session that no library has loaded. */
   #use: FieldUse | undefined;
   /** A record of the session as this request read or last saved it. Undefined while it is new. */
@@ -55,31 +56,38 @@ export class OpenSession {
   constructor(host: SessionHost, id: string, object: SessionContent, loaded?: Loaded) {
     this.#host = host;
     this.id = id;
-    this.#untracked = object;
+    this.#object = object;
     this.contents = loaded?.contents;
     this.seen = loaded?.seen;
     this.#baseText = loaded?.seen.text;
     this.#localRead = loaded?.localRead;
   }
 
-  /** The session's present fields. Reading them does not count as a read by the request. */
-  get object(): SessionContent {
-    return this.#use?.copy() ?? this.#untracked;
+  /** The session's present cookie, without its data. */
+  get cookiePart(): SessionContent {
+    const cookie = untracked(this.#object, () => this.#object.cookie);
+    return cookie === undefined ? {} : { cookie };
+  }
+
+  /** @throws if the session is not JSON */
+  presentContents(): string {
+    return untracked(this.#object, () => contentsOf(this.#object));
   }
 
   get ttlMs(): number {
-    return lifetimeMs(this.object, this.#host.ttlMs, this.seen);
+    return lifetimeMs(this.cookiePart, this.#host.ttlMs, this.seen);
   }
 
   /** Whether it is new and has no data, so that a failed save loses nothing. */
   get isBlank(): boolean {
     return (
-      this.#baseText === undefined && Object.keys(this.object).every((name) => name === 'cookie')
+      this.#baseText === undefined && Object.keys(this.#object).every((name) => name === 'cookie')
     );
   }
 
   /** Follows the object that the library has made for the application. */
   track(session: SessionContent): void {
+    this.#object = session;
     this.#use = new FieldUse(session);
   }
 
@@ -88,7 +96,7 @@ export class OpenSession {
     const { map, overlaps } = this.#host;
     const { id, ttlMs } = this;
     // The application may change its object while the save waits.
-    const text = jsonText({ value: this.object });
+    const text = untracked(this.#object, () => jsonText({ value: this.#object }));
     const own: SessionContent = JSON.parse(text).value;
     const assigned = [...(this.#use?.assigned ?? [])];
     const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored);
@@ -105,10 +113,10 @@ export class OpenSession {
 
   /** Stores only the cookie and its expiry. */
   touch(contents: string): Promise<unknown> {
-    const { id, ttlMs, object } = this;
+    const { id, ttlMs, cookiePart } = this;
     const isForced = this.contents !== undefined && this.contents !== contents;
     return this.#write(contents, async (seen) => {
-      await this.#host.map.touch(id, ttlMs, withCookieOf(object), { seen, isForced });
+      await this.#host.map.touch(id, ttlMs, withCookieOf(cookiePart), { seen, isForced });
       return undefined;
     });
   }
