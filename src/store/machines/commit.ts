@@ -15,7 +15,14 @@ import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Batch } from './batch.ts';
 import type { Copy } from './copy.ts';
-import { commitFolder, encodeHead, generationPrefix, headKey, newGeneration } from './layout.ts';
+import {
+  commitFolder,
+  encodeHead,
+  generationPrefix,
+  headKey,
+  historyCondition,
+  newGeneration,
+} from './layout.ts';
 
 /** How long the outcome for an idempotency key is kept. */
 const resultTtlMs = 600_000;
@@ -54,8 +61,7 @@ export class Commit {
     const { head } = batch.copy;
     this.#generation = head?.generation ?? newGeneration(core.client.backend.random);
     this.#dataPrefix = generationPrefix(prefix, this.#generation);
-    const baseKey = head === undefined ? headKey : commitFolder + head.id;
-    this.#base = { key: prefix + baseKey, revision: head?.revision ?? 0 };
+    this.#base = historyCondition(prefix, head);
     for (const { field, kind } of batch.changes.values()) this.#stamps.set(field.stampKey, kind);
   }
 

@@ -8,7 +8,7 @@ import { checkOptions } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { deleteRange } from '../../primitives/keys.ts';
+import { deleteRange, write } from '../../primitives/keys.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Limits } from '../runtime/deadline.ts';
 import { withOutcome } from '../runtime/failures.ts';
@@ -19,12 +19,14 @@ import {
   dataFolder,
   generationLength,
   generationPrefix,
+  historyCondition,
   prefixOf,
   rangeOf,
 } from './layout.ts';
 import { requireMachines } from './support.ts';
 
-const pageKeys = 1_000;
+/** A write of this many of the longest keys fits in a request. */
+const pageKeys = 500;
 
 export async function deleteMachine(
   core: Core,
@@ -59,26 +61,27 @@ export async function removeDeletedData(
     const [first] = (await core.client.range(request, limits)).kvs;
     if (first === undefined) return;
     const generation = latin1(first.key, key.length, key.length + generationLength);
-    // The head is read after the key, so a generation that it does not name has ended for good.
-    const isCurrent = (await currentHead(core, prefix, limits))?.generation === generation;
-    const folder = generationPrefix(prefix, generation);
-    if (!isCurrent) await removeFolder(core, folder, limits);
-    from = rangeOf(folder).rangeEnd;
+    await removeUnlessCurrent(core, { prefix, generation }, limits);
+    from = rangeOf(generationPrefix(prefix, generation)).rangeEnd;
   }
 }
 
-async function removeFolder(
-  { client, executor }: Core,
-  folder: ByteString,
+/** A restore can bring the generation back at any time, so each page's write requires that it has not. */
+async function removeUnlessCurrent(
+  core: Core,
+  { prefix, generation }: { readonly prefix: ByteString; readonly generation: string },
   limits: Limits,
 ): Promise<void> {
-  const { key, rangeEnd: end } = rangeOf(folder);
+  const { key, rangeEnd: end } = rangeOf(generationPrefix(prefix, generation));
   for (let from = key; ; ) {
+    const head = await currentHead(core, prefix, limits);
+    if (head?.generation === generation) return;
     const request = rangeRequest(from, { end, limit: pageKeys, keysOnly: true });
-    const last = (await client.page(request, limits)).kvs.at(-1);
-    if (last === undefined) return;
-    const next = joinBytes([last.key, Uint8Array.of(0)]);
-    await executor.run(deleteRange, { key: latin1(from), end: latin1(next) }, limits);
-    from = next;
+    const { kvs } = await core.client.page(request, limits);
+    if (kvs.length === 0) return;
+    const changes = { deletes: kvs.map((kv) => latin1(kv.key)) };
+    const args = { changes, unchanged: [historyCondition(prefix, head)] };
+    const { value: isApplied } = await core.executor.run(write, args, limits);
+    if (isApplied) from = joinBytes([kvs.at(-1)!.key, Uint8Array.of(0)]);
   }
 }

@@ -82,3 +82,15 @@ export function decodeHead(value: Uint8Array, revision: number): Head {
 export function isSameHead(a: Head | undefined, b: Head | undefined): boolean {
   return a?.id === b?.id && a?.revision === b?.revision;
 }
+
+/**
+ * A write's condition that the machine's history includes this head, or that it is empty without one.
+ * Later commits leave it true. A deletion, or a restore to before the head, does not.
+ */
+export function historyCondition(
+  prefix: ByteString,
+  head: Head | undefined,
+): { readonly key: ByteString; readonly revision: number } {
+  const key = head === undefined ? headKey : commitFolder + head.id;
+  return { key: prefix + key, revision: head?.revision ?? 0 };
+}

@@ -2,11 +2,12 @@
 import { afterEach, expect, it } from 'vitest';
 import { latin1 } from '../../../src/base/latin1.ts';
 import type { Part } from '../../../src/machine/parts.ts';
+import { rangeRequest } from '../../../src/mvcc/make-request.ts';
 import type { RangeRequest } from '../../../src/mvcc/request.ts';
 import { write } from '../../../src/primitives/keys.ts';
 import type { Backend, CallHandlers } from '../../../src/store/backends/backend.ts';
 import { currentHead } from '../../../src/store/machines/head.ts';
-import { entryKey, generationPrefix, prefixOf } from '../../../src/store/machines/layout.ts';
+import { controlFolder, entryKey, generationPrefix, prefixOf, rangeOf } from '../../../src/store/machines/layout.ts';
 import { processHeap } from '../../../src/store/machines/memory-warning.ts';
 import { bytes, cell, list, machine, map } from '../../../src/store.ts';
 import { bank, bankRig, local } from '../support/machine-rig.ts';
@@ -152,22 +153,23 @@ it('deletes a large machine in revisions that a watch can deliver, and shows no 
   const t = await bankRig();
   await t.a.commands.fill([0, 2_500]);
   const sizes = new Set<number>();
-  t.inject(
-    'delete-range',
-    async (send) => {
-      const reply = await send();
-      sizes.add(await t.b.queries.notes(undefined, local));
-      await t.b.commands.note([0, 1]);
-      return reply;
-    },
-    9,
-  );
+  for (const rule of ['delete-range', 'write'])
+    t.inject(
+      rule,
+      async (send) => {
+        const reply = await send();
+        sizes.add(await t.b.queries.notes(undefined, local));
+        await t.b.commands.note([0, 1]);
+        return reply;
+      },
+      9,
+    );
   let largest = 0;
   t.cluster.memory.machine.onApplied(({ events }) => {
     largest = Math.max(largest, events.length);
   });
   await t.store.deleteMachine('bank');
-  expect(largest).toBe(1_000);
+  expect(largest).toBe(500);
   expect([...sizes].filter((size) => size > 1 && size < 2_500)).toEqual([]);
   expect(await t.a.queries.dump()).toEqual(new Map([[0, 'x']]));
 });
@@ -177,14 +179,27 @@ it('finishes an interrupted deletion at the next open, and keeps what was writte
   const keys = async () =>
     (await all(t.store.keyspace('', bytes).entries({ prefix: prefixOf('bank') }))).length;
   await t.a.commands.fill([0, 100]);
-  t.inject('delete-range', (send) => send());
-  t.inject('delete-range', failing('access-denied'));
+  t.inject('write', failing('access-denied'));
   expect((await rejects(t.store.deleteMachine('bank'), 'access-denied')).maybeApplied).toBe(true);
   await t.b.commands.note([7, 1]);
   expect(await keys()).toBeGreaterThan(100);
   const opened = await t.within(0, t.cluster.open().machine('bank', bank));
   expect(await keys()).toBeLessThan(10);
   expect(await opened.queries.dump()).toEqual(new Map([[7, 'x']]));
+});
+
+it('stops freeing the space of a deleted machine that a restore brings back', async () => {
+  const t = await bankRig();
+  await t.a.commands.fill([0, 100]);
+  const range = rangeOf(prefixOf('bank') + controlFolder);
+  const { client, executor } = t.other.core;
+  const { kvs } = await client.range(rangeRequest(range.key, { end: range.rangeEnd }));
+  const changes = { puts: kvs.map(({ key }) => latin1(key)) };
+  const values = kvs.map(({ value }) => value);
+  t.inject('write', (send) => executor.run(write, { changes }, {}, values).then(send));
+  await t.store.deleteMachine('bank');
+  const opened = await t.within(0, t.cluster.open().machine('bank', bank));
+  expect(await opened.queries.notes()).toBe(100);
 });
 
 it('runs a command again that was prepared before a deletion', async () => {
