@@ -61,6 +61,14 @@ export class Batch {
     return hasManyKeys || this.#bytes >= bytesTarget || endsWithEvents;
   }
 
+  /**
+   * Whether its last command sends events, and earlier ones have `writes` too. A write pairs events with
+   * pushes of the same id as a send-or-start, which must not happen across commands.
+   */
+  get mixesEvents(): boolean {
+    return this.writes.length > 1 && this.writes.at(-1)!.hasEvents;
+  }
+
   /** The revisions that must be unchanged at the commit; 0 for a key that must be absent. */
   get reads(): ReadonlyMap<ByteString, number> {
     return this.#hasTooManyReads ? new Map([[headKey, this.#headRevision]]) : this.#reads;

@@ -85,7 +85,7 @@ export class Committer {
   }
 
   /** Runs as many calls as fit in one commit and one slice. */
-  #execute(followed: FollowedCopy): Attempt {
+  #execute(followed: FollowedCopy, countMax = this.#callsMax): Attempt {
     const { clock } = this.#core;
     const startedMs = clock.monotonicMs();
     const batch = new Batch(this.#core, followed.copy);
@@ -96,11 +96,12 @@ export class Committer {
         calls.push(call);
         call.runIn(this.#core, batch);
         const isSliceOver = clock.monotonicMs() - startedMs >= sliceUs / 1000;
-        if (batch.isFull || calls.length >= this.#callsMax || isSliceOver) break;
+        if (batch.isFull || calls.length >= countMax || isSliceOver) break;
       }
     } finally {
       batch.undo();
     }
+    if (batch.mixesEvents) return this.#execute(followed, calls.length - 1);
     return { followed, batch, calls, startedMs };
   }
 

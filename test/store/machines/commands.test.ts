@@ -279,6 +279,22 @@ it('validates inputs with synchronous and asynchronous schemas', async () => {
   await rejects(commands.later(-1), 'invalid-input', 'must be positive');
 });
 
+it("does not take one command's push and another's event for a send-or-start", async () => {
+  const t = await open({});
+  const flow = t.store.workflow('flow');
+  const sentBefore = { idempotencyKey: 'k' };
+  void flow.work((start, run) => (start === 'first' ? run.waitFor('go') : Promise.resolve(start)));
+  await flow.sendOrStart('run', 'go', 'event', { start: 'first', ...sentBefore });
+  expect(await t.within(100, flow.result('run'))).toBe('event');
+  await Promise.all([
+    t.run((_, { writes }) =>
+      writes.push(flow, 'second', { id: 'run', ifExists: 'replace-finished' }),
+    ),
+    t.run((_, { writes }) => writes.send(flow, 'run', 'go', 'event', sentBefore)),
+  ]);
+  expect(await t.within(100, flow.result('run'))).toBe('second');
+});
+
 it('commits keys, jobs, messages and events with the command, and none if it throws', async () => {
   const t = await open({ count: 0 });
   const [news, prices] = [t.store.topic('news'), t.store.keyspace('prices/', json())];

@@ -7,7 +7,13 @@ import type { RangeRequest } from '../../../src/mvcc/request.ts';
 import { write } from '../../../src/primitives/keys.ts';
 import type { Backend, CallHandlers } from '../../../src/store/backends/backend.ts';
 import { currentHead } from '../../../src/store/machines/head.ts';
-import { controlFolder, entryKey, generationPrefix, prefixOf, rangeOf } from '../../../src/store/machines/layout.ts';
+import {
+  controlFolder,
+  entryKey,
+  generationPrefix,
+  prefixOf,
+  rangeOf,
+} from '../../../src/store/machines/layout.ts';
 import { processHeap } from '../../../src/store/machines/memory-warning.ts';
 import { bytes, cell, list, machine, map } from '../../../src/store.ts';
 import { bank, bankRig, local } from '../support/machine-rig.ts';
