@@ -59,12 +59,14 @@ function definition(release: Release, jobs: Queue<number>) {
   });
 }
 
-/** A total is `null` until a result reveals it, because a recovery may have dropped any tail. */
+/**
+ * A total is `null` until a result reveals it, because a recovery may have dropped any tail. So a query can
+ * change the model's state, and must not be declared in `reads`.
+ */
 const model: Model<number | null, Input, Output> = {
   initial: null,
   key: String,
   partOf: ({ key }) => `${key}`,
-  reads: ({ by }) => by === 0,
   step(total, input, output) {
     if (total === null) return typeof output === 'number' ? output : null;
     const refuses = input.by > 0 && isRefused(input, total);
