@@ -10,7 +10,7 @@ import { randomId } from '../../ports/random.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { FenceArgs } from '../../primitives/fence.ts';
 import { write } from '../../primitives/keys.ts';
-import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
+import type { EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Batch } from './batch.ts';
@@ -81,15 +81,13 @@ export class Commit {
   }
 
   /**
-   * @param ticketKey a ticket to delete with the commit
+   * @param buffer further writes to commit with it
    * @throws QuorateError `too-many-operations`, `request-too-large`, or a format's rejection
    */
-  encode(ticketKey: ByteString | undefined): EncodedWrites | Promise<EncodedWrites> {
+  encode(buffer: WriteBuffer): EncodedWrites | Promise<EncodedWrites> {
     const { copy, changes, results, writes, hasEffect } = this.#batch;
     const { random } = this.#core.client.backend;
-    const buffer = new WriteBuffer(this.#core);
     const [prefix, data] = [this.#prefix, this.#dataPrefix];
-    if (ticketKey !== undefined) buffer.setEncoded(prefix + ticketKey, undefined);
     if (!hasEffect) return buffer.encode();
     for (const own of writes) buffer.absorb(own);
     for (const [key, { encoded }] of changes) buffer.setEncoded(data + key, encoded);

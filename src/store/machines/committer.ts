@@ -7,6 +7,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { sliceUs } from '../../ports/scheduler.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
+import { WriteBuffer } from '../keys/write-buffer.ts';
 import { CallQueue } from '../runtime/call-queue.ts';
 import type { Core } from '../runtime/core.ts';
 import { Deadline } from '../runtime/deadline.ts';
@@ -138,7 +139,9 @@ export class Committer {
     const commit = new Commit(this.#core, this.#follower.prefix, batch);
     const turn = this.#turns.wait(batch, commit);
     if (turn !== undefined) return turn;
-    const encoded = await wanted.for(Promise.resolve(commit.encode(this.#turns.heldKey)));
+    const buffer = new WriteBuffer(this.#core);
+    const nextTicket = this.#turns.endWith(batch, buffer);
+    const encoded = await wanted.for(Promise.resolve(commit.encode(buffer)));
     // A caller that has been told that its command was not applied must not have it sent.
     if (calls.some(({ settled }) => settled)) return;
     for (const call of calls) call.maybeApplied = true;
@@ -149,7 +152,7 @@ export class Committer {
     );
     const attemptMs = this.#core.clock.monotonicMs() - attempt.startedMs;
     if (isApplied) {
-      this.#turns.won(attemptMs);
+      this.#turns.won(attemptMs, nextTicket);
       return this.#finishCommitted(attempt, revision);
     }
     for (const call of calls) call.maybeApplied = false;

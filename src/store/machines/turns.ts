@@ -1,5 +1,5 @@
 /**
- * Lets processes take turns on a hot value. One that loses a commit stores a ticket with the keys that it
+ * Lets processes take turns on a hot value. One that keeps losing stores a ticket with the keys that it
  * needs, and those who would change these keys wait behind it, oldest ticket first. A holder that stays
  * silent is skipped. Tickets only affect speed: every commit is still validated.
  */
@@ -8,6 +8,7 @@ import { randomId } from '../../ports/random.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { write } from '../../primitives/keys.ts';
+import type { WriteBuffer } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Batch } from './batch.ts';
 import type { Commit, Margin } from './commit.ts';
@@ -15,20 +16,30 @@ import type { Copy, Ticket } from './copy.ts';
 import type { Follower } from './follower.ts';
 import { headKey, ticketFolder } from './layout.ts';
 
-/** After this many losses in a row, a ticket covers the whole machine, and asks for more patience. */
-const lossesMax = 3;
+/**
+ * Losses in a row. Most single ones are chance, and not worth a ticket. After more, the ticket covers the
+ * whole machine, and asks for more patience each time.
+ */
+const losses = { forTicket: 2, forWholeMachine: 3 };
 const ticketKeysMax = 1_000;
 const patienceMs = { min: 50, max: 5_000 };
 /** Removes the ticket of a process that has crashed. */
 const ticketTtlMs = 10_000;
 
+/** This process's ticket. */
+interface Held {
+  readonly id: string;
+  readonly keys: ReadonlySet<ByteString>;
+  readonly takenMs: number;
+}
+
 export class Turns {
   readonly #core: Core;
   readonly #follower: Follower;
-  readonly #id: string;
   readonly #skipped = new WeakSet<Ticket>();
-  #isHeld = false;
-  #takenMs = 0;
+  /** The keys of the tickets that it has waited behind in this turn. */
+  readonly #awaitedKeys = new Set<ByteString>();
+  #held: Held | undefined;
   #losses = 0;
   /** How long the latest successful or lost attempt took. */
   #attemptMs = 0;
@@ -36,39 +47,52 @@ export class Turns {
   constructor(core: Core, follower: Follower) {
     this.#core = core;
     this.#follower = follower;
-    this.#id = randomId(core.client.backend.random);
-  }
-
-  /** The key of this process's ticket, which its next commit deletes. */
-  get heldKey(): ByteString | undefined {
-    return this.#isHeld ? ticketFolder + this.#id : undefined;
   }
 
   /** If the commit would defeat an earlier ticket, joins the line, and resolves when it is its turn. */
   wait(batch: Batch, commit: Commit): Promise<void> | undefined {
     if (this.#ahead(batch.copy, commit) === undefined) return undefined;
-    const mayHaveExpired = this.#core.clock.monotonicMs() - this.#takenMs > ticketTtlMs / 2;
-    if (!this.#isHeld || mayHaveExpired) this.#take(batch, commit.margin);
+    const ageMs =
+      this.#core.clock.monotonicMs() - (this.#held?.takenMs ?? Number.NEGATIVE_INFINITY);
+    const needsTicket = ageMs > ticketTtlMs / 2;
+    if (needsTicket) this.#take(batch, commit.margin);
     return this.#waitInLine(batch.copy, commit);
   }
 
-  won(attemptMs: number): void {
+  /**
+   * Makes a commit end this process's turn. If it had to wait for a value, it will probably want that
+   * again. So the commit also puts it at the back of the line, which saves a write per turn.
+   * @returns the ticket that it holds if the commit succeeds
+   */
+  endWith({ reads, hasEffect }: Batch, buffer: WriteBuffer): Held | undefined {
+    const held = this.#held;
+    if (held === undefined) return undefined;
+    buffer.setEncoded(this.#keyOf(held), undefined);
+    const hot = new Set([...this.#awaitedKeys].filter((key) => reads.has(key)));
+    if (hot.size === 0 || !hasEffect) return undefined;
+    const next = this.#ticket(undefined, hot);
+    buffer.setEncoded(this.#keyOf(next), this.#encode(next, 0), ticketTtlMs);
+    return next;
+  }
+
+  /** @param next the result of {@link Turns.endWith} */
+  won(attemptMs: number, next: Held | undefined): void {
     this.#attemptMs = attemptMs;
-    this.#isHeld = false;
+    this.#held = next;
+    this.#awaitedKeys.clear();
     this.#losses = 0;
   }
 
   lost(batch: Batch, commit: Commit, attemptMs: number): void {
     this.#attemptMs = attemptMs;
-    this.#losses++;
-    this.#take(batch, commit.margin);
+    if (++this.#losses >= losses.forTicket) this.#take(batch, commit.margin);
   }
 
   /** Gives up the ticket, because there is nothing to commit. */
   leave(): void {
-    const key = this.heldKey;
-    if (key !== undefined) this.#write({ deletes: [this.#follower.prefix + key] }, []);
-    this.#isHeld = false;
+    if (this.#held !== undefined) this.#write({ deletes: [this.#keyOf(this.#held)] }, []);
+    this.#held = undefined;
+    this.#awaitedKeys.clear();
     this.#losses = 0;
   }
 
@@ -77,6 +101,7 @@ export class Turns {
     const next = (): Ticket | undefined =>
       follower.current?.copy === copy ? this.#ahead(copy, commit) : undefined;
     for (let ticket = next(); ticket !== undefined; ticket = next()) {
+      for (const key of ticket.keys) this.#awaitedKeys.add(key);
       await follower.conditions.until(() => next() !== ticket, { withinMs: ticket.patienceMs });
       if (next() === ticket) this.#skipped.add(ticket);
     }
@@ -84,25 +109,38 @@ export class Turns {
 
   /** The oldest ticket before this process's own whose keys the commit changes. */
   #ahead({ tickets }: Copy, commit: Commit): Ticket | undefined {
-    const own = this.#isHeld ? tickets.get(this.#id) : undefined;
+    const own = this.#held && tickets.get(this.#held.id);
     let oldest: Ticket | undefined;
     for (const [id, ticket] of tickets) {
       const isOlder = ticket.created < ((oldest ?? own)?.created ?? Number.POSITIVE_INFINITY);
-      const counts = isOlder && id !== this.#id && !this.#skipped.has(ticket);
+      const counts = isOlder && id !== this.#held?.id && !this.#skipped.has(ticket);
       if (counts && ticket.keys.some((key) => commit.changes(key))) oldest = ticket;
     }
     return oldest;
   }
 
+  /** A ticket that is held already keeps its place. */
   #take({ reads }: Batch, margin: Margin | undefined): void {
-    const extraLosses = this.#losses - lossesMax + 1;
-    const coversAll = extraLosses > 0 || reads.size > ticketKeysMax;
-    const wantedMs = Math.max(patienceMs.min, 4 * this.#attemptMs) * 2 ** Math.max(0, extraLosses);
-    const ticket = [coversAll ? [headKey] : [...reads.keys()], Math.min(patienceMs.max, wantedMs)];
-    this.#isHeld = true;
-    this.#takenMs = this.#core.clock.monotonicMs();
-    const puts = [this.#follower.prefix + this.heldKey];
-    this.#write({ puts, ttlMs: ticketTtlMs }, [encodeValue(ticket)], margin);
+    const doublings = Math.max(0, this.#losses - losses.forWholeMachine + 1);
+    const coversAll = doublings > 0 || reads.size > ticketKeysMax;
+    const held = this.#ticket(this.#held?.id, new Set(coversAll ? [headKey] : reads.keys()));
+    this.#held = held;
+    const changes = { puts: [this.#keyOf(held)], ttlMs: ticketTtlMs };
+    this.#write(changes, [this.#encode(held, doublings)], margin);
+  }
+
+  #ticket(id: string | undefined, keys: Held['keys']): Held {
+    const { clock, client } = this.#core;
+    return { id: id ?? randomId(client.backend.random), keys, takenMs: clock.monotonicMs() };
+  }
+
+  #keyOf({ id }: Held): ByteString {
+    return this.#follower.prefix + ticketFolder + id;
+  }
+
+  #encode({ keys }: Held, doublings: number): Uint8Array {
+    const wantedMs = Math.max(patienceMs.min, 4 * this.#attemptMs) * 2 ** doublings;
+    return encodeValue([[...keys], Math.min(patienceMs.max, wantedMs)]);
   }
 
   #write(changes: Changes, blobs: readonly Uint8Array[], margin?: Margin): void {

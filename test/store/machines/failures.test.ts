@@ -1,11 +1,12 @@
 /** Commands of `store.machine()` under conflicts, lost replies, timeouts, a full store and a shutdown. */
 import { expect, it } from 'vitest';
-import { machine, map, type StateMap } from '../../../src/store.ts';
+import { prefixOf, ticketFolder } from '../../../src/store/machines/layout.ts';
+import { bytes, machine, map, type StateMap, type Store } from '../../../src/store.ts';
 import { bank, bankRig, local, outcomesOf } from '../support/machine-rig.ts';
 import { relayBackend } from '../support/relay-backend.ts';
 import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { metric } from '../support/session-rig.ts';
-import { VirtualCluster } from '../support/virtual-cluster.ts';
+import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 it('runs a command again if what it read has changed, and only then', async () => {
   const t = await bankRig();
@@ -39,6 +40,10 @@ it.each<[string, (rows: StateMap<number, number>) => number]>([
   t.inject('write', (send) => b.commands.insert().then(send));
   expect(await a.commands.count()).toBe(1);
 });
+
+const ticketsIn = async (store: Store): Promise<number> =>
+  (await all(store.keyspace('', bytes).entries({ prefix: prefixOf('bank') + ticketFolder })))
+    .length;
 
 /** Opens the bank on an instance whose requests and watch events take time. */
 function distant(cluster: VirtualCluster, delayMs: number, watchMs = delayMs) {
@@ -94,14 +99,33 @@ it.each([8, 700])('gives a replica %i ms away its share of a hot value', async (
   expect(await replicas[0]!.queries.count(undefined, local)).toBe(done.reduce((a, b) => a + b));
 });
 
+it('needs one write per turn on a hot value, and leaves no ticket behind', async () => {
+  const cluster = new VirtualCluster('native');
+  const replicas = [];
+  for (const _ of numbers(3)) replicas.push((await distant(cluster, 1)).opened);
+  const { model } = cluster.memory.machine;
+  const before = model.revision;
+  const loops = replicas.map(async ({ commands }) => {
+    for (const _ of numbers(30)) await commands.add();
+  });
+  await cluster.within(2_000, Promise.all(loops));
+  expect(model.revision - before).toBeLessThan(1.2 * 90);
+  expect(await ticketsIn(cluster.open())).toBe(0);
+});
+
 it('skips the turn of a process that has crashed', async () => {
   const t = await bankRig();
-  t.inject('write', (send) => t.b.commands.add().then(send));
-  t.inject('write', (send) => send().then(forever));
-  t.inject('write', forever, 9);
+  t.inject('write', (send) => t.b.commands.add().then(send), 2);
+  // It stores its ticket, and never gets to commit.
+  const { executor } = t.store.core;
+  const run = executor.run.bind(executor);
+  let writes = 0;
+  executor.run = (rule, ...rest) =>
+    rule.name === 'write' && ++writes > 3 ? forever() : run(rule, ...rest);
   t.a.commands.add().catch(() => {});
   await t.pass(1);
   t.cluster.crash(t.store);
+  expect(await ticketsIn(t.other)).toBe(1);
   await t.within(100, t.b.commands.add());
 });
 
