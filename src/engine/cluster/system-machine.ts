@@ -157,7 +157,8 @@ export class SystemMachine implements Machine {
 
   /** How many groups were ever removed. */
   get removedGroupCount(): number {
-    return this.#state.nextGroupId - this.#state.groups.length;
+    // Group ids start at 1.
+    return this.#state.nextGroupId - 1 - this.#state.groups.length;
   }
 
   apply(bytes: Uint8Array, { features = noFeatures }: CommandContext): Outcome {

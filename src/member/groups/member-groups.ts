@@ -51,7 +51,7 @@ export class MemberGroups {
   readonly #removing = new Map<number, Promise<void>>();
 
   /** How many groups the cluster had deleted when {@link sweep} last ran. */
-  #removedSeen: number | undefined;
+  #removedSeen = 0;
 
   constructor(
     host: TypedGroupHost,
