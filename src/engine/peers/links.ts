@@ -96,6 +96,15 @@ export class Links {
     return this.#records.keys();
   }
 
+  /** Removed members stay in the records for good, so they do not count. */
+  get areAllUp(): boolean {
+    for (const [peer, { removed }] of this.#records) {
+      const isExpected = !removed && peer !== this.self.member;
+      if (isExpected && this.of(peer) === undefined) return false;
+    }
+    return true;
+  }
+
   /** Updates the membership, and closes links to members that are no longer in it. */
   setPeers(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const before = this.#records;

@@ -143,9 +143,7 @@ export class Peers implements LinkOwner {
   }
 
   get areAllUp(): boolean {
-    const { peers, self } = this.#links;
-    for (const peer of peers) if (peer !== self.member && !this.isUp(peer)) return false;
-    return true;
+    return this.#links.areAllUp;
   }
 
   /** Whether a call in flight times out by that time. */

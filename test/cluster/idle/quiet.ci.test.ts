@@ -6,12 +6,13 @@ import { SimStream } from '../../../src/sim/sim-stream.ts';
 import { json } from '../../../src/store.ts';
 import { ClusterWorld, type Replica } from '../rigs/cluster-world.ts';
 
+const options = { historyMs: 300_000, cluster: { recover: 'auto', probationMs: 0 } } as const;
+
 /** Three replicas that have settled, each with a worker, a schedule, a subscriber and a cache. */
 async function idleCluster(seed = 1) {
   onTestFinished(() => void vi.restoreAllMocks());
   // A cron schedule uses `Date`.
   const cluster = new ClusterWorld(seed, { trap: false });
-  const options = { historyMs: 300_000, cluster: { recover: 'auto', probationMs: 0 } } as const;
   const replicas = await cluster.scaleUp(3, options);
   for (const { store } of replicas) {
     store!.schedule('nightly', '0 3 * * *', () => {});
@@ -110,6 +111,18 @@ test('a member rests again after a short stall, and after its peer has returned'
   await cluster.until(() => paceOf(first) === 'alert', 100);
   await cluster.run(cluster.start({}, second).opened);
   await cluster.until(() => cluster.running.every((each) => paceOf(each) === 'idle'), 15_000);
+});
+
+test('members rest after one was replaced, and after one has crashed for good', async () => {
+  const { cluster, replicas } = await idleCluster();
+  const areIdle = () => cluster.running.every((each) => paceOf(each) === 'idle');
+  await cluster.scaleUp(1, options);
+  await cluster.run(cluster.stop(replicas[0]!));
+  await cluster.until(areIdle, 15_000);
+  await cluster.scaleUp(1, options);
+  cluster.kill(replicas[1]!);
+  await cluster.until(() => !areIdle(), 100);
+  await cluster.until(areIdle, 120_000);
 });
 
 test('resting does not delay the durability marker of a lone write', async () => {
