@@ -127,6 +127,10 @@ export class CancelController implements CancelSignal {
   /** Links added by `addEventListener`, which are looked up by function for removal. */
   #added: Link[] | undefined;
 
+  get hasListeners(): boolean {
+    return this.#head !== undefined && this.#head.next !== this.#head;
+  }
+
   addEventListener(_type: 'abort', listener: () => void): void {
     if (this.aborted || this.#indexOf(listener) >= 0) return;
     const link = this.subscribe(listener) as Link;

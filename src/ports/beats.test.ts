@@ -39,6 +39,16 @@ test('a callback can cancel another one of its beat', () => {
   expect(clock.timers.size).toBe(0);
 });
 
+test('a callback that throws does not end the other loops of its beat', () => {
+  const clock = fakeClock(0);
+  onBeat(clock, 250, () => {
+    throw new Error('broken');
+  });
+  onBeat(clock, 250, () => onBeat(clock, 250, () => {}));
+  expect(() => clock.fireAt(250)).toThrow('broken');
+  expect([...clock.timers]).toMatchObject([{ dueMs: 500 }]);
+});
+
 test('the timer ends with its last waiter, so that the process can exit', async () => {
   const clock = fakeClock(0);
   const stop = new CancelController();

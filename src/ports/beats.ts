@@ -2,16 +2,16 @@
  * Timers that share a wake-up. An idle process pays mostly for waking, not for the work that follows,
  * so periodic work runs at whole multiples of its period on the monotonic clock.
  */
-import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { CancelController, type CancelSignal } from '../base/cancel-signal.ts';
 import { ChurnMap } from '../base/churn-map.ts';
 import type { Cancel } from './callbacks.ts';
 import type { Clock } from './clock.ts';
+import { sleep } from './sleep.ts';
 
 type BeatClock = Pick<Clock, 'after' | 'monotonicMs'>;
 
 interface Slot {
-  /** A cancelled callback leaves a gap. */
-  readonly callbacks: ((() => void) | undefined)[];
+  readonly due: CancelController;
   /** Later callbacks for its time get a new slot. */
   close(): void;
 }
@@ -34,16 +34,7 @@ export function nextBeat(
   periodMs: number,
   signals: readonly CancelSignal[],
 ): Promise<void> {
-  return new Promise((resolve) => {
-    const cancel = onBeat(clock, periodMs, () => {
-      unlisten();
-      resolve();
-    });
-    const unlisten = whenFired(signals, () => {
-      cancel();
-      resolve();
-    });
-  });
+  return sleep({ after: (ms, callback) => onBeat(clock, ms, callback) }, periodMs, signals);
 }
 
 /** Calls `callback` no earlier than `dueMs`. Callbacks with the same time share one timer. */
@@ -51,21 +42,20 @@ export function sharedTimer(clock: BeatClock, dueMs: number, callback: () => voi
   const slots = slotsByClock.get(clock) ?? new ChurnMap();
   slotsByClock.set(clock, slots);
   const slot = slots.get(dueMs) ?? openSlot(clock, slots, dueMs);
-  const { callbacks } = slot;
-  const at = callbacks.push(callback) - 1;
+  const subscription = slot.due.subscribe(callback);
   return () => {
-    callbacks[at] = undefined;
-    if (callbacks.every((each) => each === undefined)) slot.close();
+    subscription.cancel();
+    if (!slot.due.hasListeners) slot.close();
   };
 }
 
 function openSlot(clock: BeatClock, slots: ChurnMap<number, Slot>, dueMs: number): Slot {
   const cancel = clock.after(Math.max(0, dueMs - clock.monotonicMs()), () => {
     slot.close();
-    for (const each of slot.callbacks) each?.();
+    slot.due.fire(undefined);
   });
   const slot: Slot = {
-    callbacks: [],
+    due: new CancelController(),
     close: () => {
       cancel();
       if (slots.get(dueMs) === slot) slots.take(dueMs);
