@@ -88,11 +88,18 @@ export class KvBackend extends Backend {
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
     const remote = this.#remote();
     if (remote !== undefined) return remote.watch(range, receiver);
-    const stop = keepProgressing(this.clock, () => watch.progress());
+    let reported: number | undefined;
+    // Each report is a message to the main thread, so an idle store sends none.
+    const stop = keepProgressing(this.clock, () => {
+      if (this.#kv.header().revision !== reported) watch.progress();
+    });
     let watch: KvWatch;
     try {
       watch = watchKv(this.#kv, range, {
-        received: (events, revision) => receiver.received(events, revision),
+        received: (events, revision) => {
+          reported = revision;
+          return receiver.received(events, revision);
+        },
         ended: (error) => {
           stop();
           receiver.ended(error);

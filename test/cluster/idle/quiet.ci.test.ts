@@ -3,6 +3,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { Peers } from '../../../src/engine/peers/peers.ts';
 import { SimClock } from '../../../src/sim/sim-clock.ts';
 import { SimStream } from '../../../src/sim/sim-stream.ts';
+import type { WatchReceiver } from '../../../src/store/backends/backend.ts';
+import { keyBytes } from '../../../src/store/key-layout.ts';
 import { json } from '../../../src/store.ts';
 import { ClusterWorld, type Replica } from '../rigs/cluster-world.ts';
 
@@ -123,6 +125,19 @@ test('members rest after one was replaced, and after one has crashed for good', 
   cluster.kill(replicas[1]!);
   await cluster.until(() => !areIdle(), 100);
   await cluster.until(areIdle, 120_000);
+});
+
+test('a watch reports its progress only after the store has changed', async () => {
+  const { cluster, replicas } = await idleCluster();
+  const { backend, store } = replicas[0]!;
+  const received = vi.fn<WatchReceiver['received']>(() => true);
+  const range = { key: keyBytes('quiet'), rangeEnd: new Uint8Array(), startRevision: 0 };
+  backend!.watch(range, { received, ended: () => {} });
+  await cluster.pass(1_000);
+  received.mockClear();
+  const revision = await cluster.run(store!.put('other', 'value'));
+  await cluster.pass(4_000);
+  expect(received.mock.calls).toEqual([[[], revision]]);
 });
 
 test('resting does not delay the durability marker of a lone write', async () => {
