@@ -32,7 +32,7 @@ export function beatAfter(time: number, period: number): number {
 export function nextBeat(
   clock: BeatClock,
   periodMs: number,
-  signals: readonly CancelSignal[],
+  signals: readonly (CancelSignal | undefined)[],
 ): Promise<void> {
   return sleep({ after: (ms, callback) => onBeat(clock, ms, callback) }, periodMs, signals);
 }

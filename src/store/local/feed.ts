@@ -7,8 +7,8 @@ import { CancelController, type CancelSignal, whenFired } from '../../base/cance
 import { QuorateError } from '../../base/errors.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
+import { nextBeat } from '../../ports/beats.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { sleep } from '../../ports/sleep.ts';
 import type { BackendWatch } from '../backends/backend.ts';
 import type { ByteRange } from '../keys/changes.ts';
 import { SeenHistory } from '../keys/seen-history.ts';
@@ -186,7 +186,8 @@ export class Feed {
     this.#used = isSkipping ? new CancelController() : undefined;
     const { staleMs } = this.#init;
     const restMs = isSkipping ? staleMs / 2 : Math.min(staleMs / 10, probeEveryMs.max);
-    return sleep(clock, Math.max(restMs, probeEveryMs.min), [signal, this.#used]);
+    // The probes of all copies then share a wake-up, and the leader's round of heartbeats.
+    return nextBeat(clock, Math.max(Math.floor(restMs), probeEveryMs.min), [signal, this.#used]);
   }
 
   async #probe(signal: CancelSignal): Promise<Probe> {

@@ -33,7 +33,12 @@ const leaderOf = (replicas: Replica[]) => replicas.find((each) => groupOf(each).
 const paceOf = ({ member }: Replica) => member!.engine.paces.pace;
 
 test('three idle replicas fire at most 60 timers and send at most 60 messages a second', async () => {
-  const { cluster } = await idleCluster();
+  const { cluster, replicas } = await idleCluster();
+  for (let n = 0; n < 5; n++) {
+    for (const { store } of replicas)
+      store!.cache(`more${n}`, json(), { ttlMs: 600_000, staleMs: 60_000 });
+    await cluster.pass(130);
+  }
   const { after } = SimClock.prototype;
   let timers = 0;
   vi.spyOn(SimClock.prototype, 'after').mockImplementation(function (this: SimClock, ms, run) {
