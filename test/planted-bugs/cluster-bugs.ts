@@ -49,7 +49,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     }),
     subject: 'parted pair',
   },
-  recoveryBug('serve without the lease', 25, {
+  recoveryBug('serve without the lease', 28, {
     module: 'cluster/lease/lease-share',
     find: 'if (this.#leaseClock.nowMs() >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
@@ -69,7 +69,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
-  recoveryBug('flush without reporting lost writes', 43, {
+  recoveryBug('flush without reporting lost writes', 48, {
     module: 'store/runtime/unflushed-writes',
     find: 'return lost > after;',
     replace: 'return false;',
