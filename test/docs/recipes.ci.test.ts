@@ -171,6 +171,19 @@ describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
   });
 });
 
+it('each release of the state change runs beside the one before it', async () => {
+  const start = await load<Promise<Opened>>(codeOf('changing-the-state'));
+  const store = library.memoryStore();
+  let cents = 0;
+  for (const release of [1, 2, 3]) {
+    const [older, newer] = [await start(store, release - 1), await start(store, release)];
+    if (release === 2) await older.commands.backfill!('');
+    for (const { commands } of [older, newer, older, newer])
+      expect(await commands.deposit!({ name: 'ada', cents: 1 })).toBe(++cents);
+  }
+  await store.close();
+});
+
 it('debounced edits run once through a crash, and again if the run is cut off', async () => {
   const { call, calls } = external('home');
   const app = await deploy<Begin>('debounce', call);
