@@ -105,11 +105,13 @@ export class MachineState {
       name,
       hash: table.hash,
       isInitial: table.hash === 0,
+      isOnDisk: this.#storage !== undefined,
     }));
     const plain = this.#plainNames.map((name, i) => ({
       name,
       hash: entryHash(textHash(name) >>> 0, 0, this.#plain[i]!),
       isInitial: this.#plain[i] === this.#initialPlain[i],
+      isOnDisk: false,
     }));
     return [...collections, ...plain];
   }

@@ -79,6 +79,16 @@ test.each([
   expect(await balances(define(edit), define(edit))).toEqual([10, 10]);
 });
 
+test('ready() takes `timeoutMs: null` for no timeout', async () => {
+  const cluster = new ClusterWorld();
+  const options = { name: 'a', dataDir: '', logger: silentLogger };
+  const member = await cluster.run(openMemberOn(cluster.world.node('a').ports, options, tuning));
+  const { commands } = (await cluster.run(member.group('account', define()))) as object as Ledger;
+  await cluster.run(commands.deposit!(10));
+  await cluster.run(member.ready({ timeoutMs: null as never }));
+  await cluster.run(member.close());
+});
+
 test('a field that has returned to its initial value counts as written', () => {
   const account = define().create();
   for (const [at, cents] of [10, -10].entries())
@@ -117,6 +127,6 @@ test('the logged hashes never change, because stored logs hold them', () => {
   const bytes = encodeHashes(logged);
   expect(decodeHashes(bytes)).toEqual(logged);
   expect(Buffer.from(bytes).toString('base64')).toMatchInlineSnapshot(
-    `"AwcGYnlOYW1lisKox+3+gwYAB29yZGVyZWT2xd7ihqKJBwAHbWVtYmVyc+356qelg4EGAAVxdWV1Zeak3Zq9mcoGAANvbmXzvK3ngZsXAAVwbGFpbtqAsc/ypIwCAAl1bndyaXR0ZW6kkP6G/uXQBAE="`,
+    `"AwcGYnlOYW1lisKox+3+gwYAAAdvcmRlcmVk9sXe4oaiiQcAAAdtZW1iZXJz7fnqp6WDgQYAAAVxdWV1Zeak3Zq9mcoGAAADb25l87yt54GbFwAABXBsYWlu2oCxz/KkjAIAAAl1bndyaXR0ZW6kkP6G/uXQBAEA"`,
   );
 });

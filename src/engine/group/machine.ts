@@ -109,6 +109,8 @@ export interface FieldHash {
   readonly hash: number;
   /** Whether the field has the value that it starts with, and is not known to have had another. */
   readonly isInitial: boolean;
+  /** A collection has another hash on disk than in memory. */
+  readonly isOnDisk: boolean;
 }
 
 /** The state machine metadata stored in a backup. */

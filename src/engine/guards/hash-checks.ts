@@ -33,7 +33,13 @@ import { CheckSchedule } from './check-schedule.ts';
 import { type Divergence, divergedError, replayError } from './divergence-errors.ts';
 import { decodeReport, encodeReport } from './hash-report.ts';
 import { checksMax, HashTally, type HashVerdict } from './hash-tally.ts';
-import { decodeHashes, differingField, encodeHashes, type LoggedHashes } from './logged-hashes.ts';
+import {
+  areComparable,
+  decodeHashes,
+  differingField,
+  encodeHashes,
+  type LoggedHashes,
+} from './logged-hashes.ts';
 import type { Quarantine } from './quarantine.ts';
 
 /** The response to a report that matches. Earlier releases send nothing, as they do if undecided. */
@@ -198,7 +204,7 @@ export class HashChecks {
     group.loggedUpTo = Math.max(group.loggedUpTo, index);
     // A replica that started from a state after the check has nothing to compare.
     const own = group.own.get(index);
-    if (own === undefined || replica.diverged !== undefined) return;
+    if (own === undefined || replica.diverged !== undefined || !areComparable(fields, own)) return;
     const field = differingField(fields, own);
     if (field !== undefined) {
       const { repair } = this.#context;

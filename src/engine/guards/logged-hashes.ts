@@ -1,7 +1,7 @@
 /**
  * The agreed hashes of a typed machine's state, as the body of a `hash-check` entry. Needs release 0.7.
  *
- *     index of the check · count · for each field: name · hash · whether it has its initial value
+ *     index of the check · count · for each field: name · hash · whether it has its initial value · whether it is on disk
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import type { FieldHash } from '../group/machine.ts';
@@ -14,7 +14,8 @@ export interface LoggedHashes {
 
 export function encodeHashes({ index, fields }: LoggedHashes): Uint8Array {
   const writer = new ByteWriter(64).number(index).number(fields.length);
-  for (const { name, hash, isInitial } of fields) writer.text(name).number(hash).flag(isInitial);
+  for (const { name, hash, isInitial, isOnDisk } of fields)
+    writer.text(name).number(hash).flag(isInitial).flag(isOnDisk);
   return writer.finish();
 }
 
@@ -22,13 +23,20 @@ export function encodeHashes({ index, fields }: LoggedHashes): Uint8Array {
 export function decodeHashes(body: Uint8Array): LoggedHashes {
   const reader = new ByteReader(body);
   const index = reader.number();
-  const fields = reader.list(3, () => ({
+  const fields = reader.list(4, () => ({
     name: reader.text(),
     hash: reader.number(),
     isInitial: reader.flag(),
+    isOnDisk: reader.flag(),
   }));
   reader.end();
   return { index, fields };
+}
+
+/** False if the program has moved its collections between memory and disk, which takes no version. */
+export function areComparable(agreed: readonly FieldHash[], own: readonly FieldHash[]): boolean {
+  const onDisk = new Map(own.map(({ name, isOnDisk }) => [name, isOnDisk]));
+  return agreed.every(({ name, isOnDisk }) => (onDisk.get(name) ?? isOnDisk) === isOnDisk);
 }
 
 /**

@@ -12,9 +12,9 @@ const pollMs = 20;
 export async function replayChecked(
   group: Group,
   host: GroupHost,
-  { signal, timeoutMs = Number.POSITIVE_INFINITY }: RequestOptions,
+  { signal, timeoutMs }: RequestOptions,
 ): Promise<void> {
-  const deadlineMs = host.nowMs() + timeoutMs;
+  const deadlineMs = host.nowMs() + (timeoutMs ?? Number.POSITIVE_INFINITY);
   const limits = (): RequestOptions => ({
     ...(signal && { signal }),
     timeoutMs: Math.max(1, Math.min(Number.MAX_SAFE_INTEGER, deadlineMs - host.nowMs())),
