@@ -86,6 +86,7 @@ export class Engine {
   readonly #quarantine: Quarantine;
   readonly #lost: LostLogs;
   readonly hashes: HashChecks;
+  readonly abstentions: Abstentions;
   readonly diskPulse: DiskPulse;
   readonly paces: PaceWatch;
   readonly passive: PassiveGroups;
@@ -162,6 +163,7 @@ export class Engine {
     });
     this.#lost = lost;
     this.hashes = hashes;
+    this.abstentions = abstentions;
     this.#closing = new Closing(context, { hashes, cluster });
     this.messages = messages;
     this.#appends = appends;

@@ -359,8 +359,12 @@ export class Member implements TypedGroupHost {
     }
   }
 
+  get #isStarting(): boolean {
+    return this.manager?.hasCaughtUp === false;
+  }
+
   #addsWhileStarting(name: string): boolean {
-    if (this.manager?.hasCaughtUp !== false || this.engine.holdsRequests) return false;
+    if (!this.#isStarting || this.engine.holdsRequests) return false;
     return this.#groups.hasTyped && this.engine.system.groupNamed(name) === undefined;
   }
 
@@ -459,9 +463,10 @@ export class Member implements TypedGroupHost {
     // timeout.
     const { timeoutMs = this.#options.requestTimeoutMs ?? Number.POSITIVE_INFINITY } = options;
     const deadlineMs = this.nowMs() + timeoutMs;
+    const request = { name, machine, deadlineMs, isStarting: this.#isStarting };
     return this.requests.ask<number>(
       options,
-      (ticket) => this.dispatch({ type: 'open-group', ticket, name, machine, deadlineMs }),
+      (ticket) => this.dispatch({ type: 'open-group', ticket, ...request }),
       (ticket) => this.dispatch({ type: 'cancel-open', ticket }),
     );
   }

@@ -379,6 +379,26 @@ test('a member of the previous release can claim the backup until the window has
   await expect(run('old')).rejects.toMatchObject({ code: 'format-too-new' });
 });
 
+test('a canary cannot add a group beside members of the previous release', async (context) => {
+  const { entry, optionsOf } = await platform(context);
+  const start = async (build: Build) => {
+    const { openMember, machine } = await entry(build, 'index');
+    const member = await openMember(optionsOf({}));
+    onTestFinished(() => member.close());
+    return {
+      member,
+      open: (name: string) => member.group(name, machine({ state: {}, commands: {} })),
+    };
+  };
+  const old = await start('old');
+  await old.open('first');
+  await old.member.ready();
+  const canary = await start('new');
+  await canary.open('first');
+  await expect(canary.open('second')).rejects.toMatchObject({ code: 'version-mismatch' });
+  expect(old.member.groups()).toHaveLength(1);
+});
+
 test('channels reject beside an older member, and work during the window', async (context) => {
   const { open, deadline } = await platform(context);
   const old = await open('older');

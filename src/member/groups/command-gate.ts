@@ -59,8 +59,11 @@ export class CommandGate {
     if (hasCommand(found.agreed, name, needs)) return this.#quorumRefusal(found, name);
     // A later version's commands wait for its activation. A group's first command would activate it.
     if (activeVersion > 0 && needs > found.agreed.version) return undefined;
+    // The names of an unused group may be those of a rejected release, which no member runs.
+    const isPassive = (id: number): boolean =>
+      activeVersion === 0 && this.#host.engine.abstentions.has(id, this.#group.id);
     const lacking = this.#others.filter(
-      ({ id }) => !hasCommand(commandsOf(found, id), name, needs),
+      ({ id }) => !hasCommand(commandsOf(found, id), name, needs) && !isPassive(id),
     );
     if (lacking.length > 0) return this.#unavailable(name, lacking);
     this.#used.add(name);

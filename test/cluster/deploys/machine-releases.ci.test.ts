@@ -37,6 +37,46 @@ scenario('a rejected canary leaves nothing behind, and its volume works again', 
   }
 });
 
+scenario('a group that a rejected canary has created hinders nothing', async (fleet) => {
+  for (let n = 0; n < 3; n++) await fleet.add({ account });
+  await pay(fleet.apps[0]!, 'account', 3);
+  const added = ledger({ command: 'draft', on: 'disk', fields: { note: '' } });
+  const canary = await fleet.start({ added, account: edited });
+  expect(canary.error).toMatchObject(diverged);
+  expect(fleet.apps[0]!.member.groups().map(({ name }) => name)).toEqual(['account', 'added']);
+  await fleet.stop(await fleet.add({ account }, { volumeOf: canary }));
+  await fleet.deploy({ account });
+  await fleet.stopAll();
+  const last = await fleet.add({ account });
+  await fleet.cluster.sleep(2_000);
+  fleet.kill(last);
+  await fleet.cluster.restore({ force: true });
+  expect(await totalOf(await fleet.add({ account }))).toBe(30);
+});
+
+scenario('the next release can define the group of a rejected canary otherwise', async (fleet) => {
+  await pay(await fleet.add({ account }), 'account', 3);
+  const added = ledger({ command: 'draft', fields: { note: '' } });
+  expect((await fleet.start({ added, account: edited })).error).toMatchObject(diverged);
+  const fixed = await fleet.add({ added: account, account });
+  await pay(fixed, 'added', 1);
+  await fleet.deploy({ added: account, account });
+  expect(await totalOf(fleet.apps[0]!, 'added')).toBe(10);
+});
+
+scenario(
+  'state can move to disk, but not beside replicas that have it in memory',
+  async (fleet) => {
+    const onDisk = ledger({ on: 'disk' });
+    await pay(await fleet.add({ account }), 'account', 3);
+    await fleet.cluster.sleep(1_500);
+    expect((await fleet.start({ account: onDisk })).error).toMatchObject(diverged);
+    await fleet.stopAll();
+    for (let n = 0; n < 2; n++)
+      expect(await totalOf(await fleet.add({ account: onDisk }))).toBe(30);
+  },
+);
+
 for (const on of ['memory', 'disk'] as const) {
   scenario(`an edited restart after a crash leaves state in ${on} intact`, async (fleet) => {
     const volumeOf = await fleet.add({ account: ledger({ on }) });
