@@ -7,6 +7,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { sleep } from '../ports/sleep.ts';
 import type { Store } from '../store/store.ts';
+import { isAbort } from './is-abort.ts';
 
 /** Handles a request: an Express application, Fastify's `app.routing`, or a function. */
 export type ServiceListener = (request: IncomingMessage, response: ServerResponse) => unknown;
@@ -79,18 +80,24 @@ export class FrontDoor {
       else if (path !== '/readyz') await application.listener(request, response);
       else response.writeHead((await application.store.health()).ready ? 200 : 503).end();
     } catch (err) {
-      this.#logger.error({ err, method: request.method, path }, 'the request listener failed');
-      if (!response.headersSent) fail(response, err);
+      // The service's signal ends every open `watch()` and `subscribe()` in this way.
+      const isExpected = this.#isClosing && isAbort(err);
+      const facts = { err, method: request.method, path };
+      this.#logger[isExpected ? 'debug' : 'error'](facts, 'the request listener failed');
+      if (!response.headersSent) fail(response, isExpected || isUnavailable(err) ? 503 : 500);
       else if (!response.writableEnded) response.destroy();
     }
   }
 }
 
-function fail(response: ServerResponse, error: unknown): void {
+function fail(response: ServerResponse, status: number): void {
   // The headers so far describe a body that will not come.
   for (const name of response.getHeaderNames())
     if (name !== 'connection') response.removeHeader(name);
+  response.writeHead(status).end();
+}
+
+function isUnavailable(error: unknown): boolean {
   const { name, code, retryable } = Object(error);
-  const isUnavailable = name === 'QuorateError' && (retryable === true || code === 'closing');
-  response.writeHead(isUnavailable ? 503 : 500).end();
+  return name === 'QuorateError' && (retryable === true || code === 'closing');
 }

@@ -102,6 +102,20 @@ test('a listener that fails gets a response, and a closed store ends the process
   expect(await service.exited).toBe(1);
 });
 
+test("a request that the service's signal ends is no error", async () => {
+  const error = vi.spyOn(silentLogger, 'error');
+  onTestFinished(() => error.mockRestore());
+  const service = run(({ store, signal }) => async () => {
+    const next = store.watch({ prefix: 'a', signal })[Symbol.asyncIterator]().next();
+    service.emit('signal');
+    await next;
+  });
+  await service.running;
+  expect(await service.statusOf('/')).toBe(503);
+  expect(await service.exited).toBe(0);
+  expect(error).not.toHaveBeenCalled();
+});
+
 test.each<[RegExp, StartService, Partial<ServiceOptions>]>([
   [/no database/, () => Promise.reject(new Error('no database')), {}],
   [/must be a request listener/, () => ({}) as never, {}],

@@ -9,10 +9,10 @@ import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { after } from '../ports/sleep.ts';
-import { hasCode } from '../store/runtime/failures.ts';
 import type { Store } from '../store/store.ts';
 import { type Deadlines, exitAfterMs } from './deadlines.ts';
 import { FrontDoor, type ServiceListener } from './front-door.ts';
+import { isAbort } from './is-abort.ts';
 import type { ServiceSettings } from './options.ts';
 import { Shutdown } from './shutdown.ts';
 import { nextStage, type Stage, type StopReason, stopOf } from './stage.ts';
@@ -80,7 +80,7 @@ export class Service {
         await this.#stop('start-failed', err);
         throw err;
       }
-      const level = hasCode(err, 'aborted') || Object(err).name === 'AbortError' ? 'debug' : 'warn';
+      const level = isAbort(err) ? 'debug' : 'warn';
       this.#ports.logger[level]({ err }, 'the start failed after the shutdown had begun');
     }
     // The process is about to exit, and the code after `await runService()` must not run.
