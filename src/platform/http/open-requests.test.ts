@@ -18,3 +18,18 @@ test('steady traffic does not prolong the wait for the requests that were in fli
   first.emit('close');
   await vi.waitFor(() => expect(answered).toHaveBeenCalled());
 });
+
+test('a pipelined request counts once it has the connection, which it may never get', async () => {
+  const [server, requests] = [new EventEmitter(), new OpenRequests()];
+  requests.follow(server);
+  const response = Object.assign(new EventEmitter(), { socket: null });
+  server.emit('request', {}, response);
+  await requests.ended();
+  response.emit('socket');
+  const ended = vi.fn();
+  void requests.ended().then(ended);
+  await Promise.resolve();
+  expect(ended).not.toHaveBeenCalled();
+  response.emit('close');
+  await vi.waitFor(() => expect(ended).toHaveBeenCalled());
+});

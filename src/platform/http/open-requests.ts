@@ -16,9 +16,15 @@ export class OpenRequests {
     ): unknown;
   }): void {
     server.prependListener('request', (_, response) => {
-      this.#open.set(response, response);
-      response.once('close', () => this.#open.take(response));
+      // A pipelined response waits behind another, and Node 20 never closes it if the client leaves then.
+      if (response.socket === null) response.once('socket', () => this.#add(response));
+      else this.#add(response);
     });
+  }
+
+  #add(response: ServerResponse): void {
+    this.#open.set(response, response);
+    response.once('close', () => this.#open.take(response));
   }
 
   /** Resolves when only event streams remain, which may never end. */
