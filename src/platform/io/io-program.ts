@@ -125,7 +125,11 @@ export function ioLoop(load: NodeJS.Require, serve: (request: IoRequest) => void
   port.on('message', (first: IoRequest) => {
     // A turn of the event loop costs as much as a write. Other calls may leave work for that loop.
     let request = first;
-    for (serve(request); request[0] === 'write'; serve(request)) request = awaitRequest();
+    serve(request);
+    while (request[0] === 'write') {
+      request = awaitRequest();
+      serve(request);
+    }
   });
   port.postMessage([null]);
 }

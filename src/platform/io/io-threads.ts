@@ -118,7 +118,7 @@ export class IoThreads {
         resourceLimits: { maxYoungGenerationSizeMb: 1 },
       });
     } catch (error) {
-      return this.#failedToStart(error as Error);
+      return this.#failedToStart(error);
     }
     const runner: Runner = { worker, setup, held: 0, state: 'starting', sinceMs: 0 };
     this.#runners.add(runner);
@@ -132,11 +132,14 @@ export class IoThreads {
     worker.unref();
   }
 
-  /** The process may be out of threads or descriptors. Calls wait only if a thread can take them. */
-  #failedToStart(error: Error): void {
+  /** Calls wait only if a thread can take them. */
+  #failedToStart(cause: unknown): void {
     clearTimeout(this.#waitTimer);
     this.#waitTimer = setTimeout(() => this.#helpWaiting(), startAgainMs);
     if (this.#runners.size > 0) return;
+    // Without Node's code, which callers would report in place of this text.
+    const text = `could not start an I/O thread (${Object(cause).message}): raise the process's limits on threads and open files`;
+    const error = new Error(text, { cause });
     for (const { call } of this.#queue.splice(0))
       call.done(error, undefined, new Uint8Array(0), { held: 0 });
   }

@@ -6,6 +6,8 @@ import { ThreadCommits } from './thread-commits.ts';
 
 /** Changes take effect in the order of the calls. Their bytes must stay unchanged until they have. */
 export interface Commits {
+  /** Opens what changes need, so that a later shortage of descriptors or a rename cannot fail them. */
+  attach(): Promise<void>;
   /** @param isAppend the keys sort after all existing ones */
   write(records: readonly StoreWrite[], isAppend?: boolean): Promise<unknown>;
   clear(): Promise<unknown>;
@@ -20,6 +22,7 @@ export function commitsOf(database: Database): Commits {
   if (commitThreads !== undefined)
     return new ThreadCommits(commitThreads, originOf(database), () => database.close());
   return {
+    attach: async () => {},
     write: (records, isAppend) =>
       writeBatch(database, () => {
         for (const { key, value } of records) {

@@ -114,6 +114,11 @@ export class RecordWriter {
     this.#form = next;
   }
 
+  /** See {@link Commits.attach}. */
+  attach(): Promise<void> {
+    return this.#commits.attach();
+  }
+
   /** Waits for pending writes, and closes the database. */
   close(): Promise<void> {
     return this.#commits.close();

@@ -107,8 +107,8 @@ export class StoreCopy {
   }
 
   /** A thread that commits opens the file by its name, so it must do so before {@link takePlace}. */
-  async attachWriter(): Promise<void> {
-    await this.#file!.writer.write([]);
+  attachWriter(): Promise<void> {
+    return this.#file!.writer.attach();
   }
 
   /** Renames the open copy over the store's file. Sync the directory before acknowledging writes. */

@@ -62,7 +62,13 @@ export async function openStore(
     for (const each of [directory, above, path.dirname(above)]) await syncDirectory(each);
     await checkFile(file, name);
     const opened = OpenFile.open(directory, name);
-    await endLongBatch(opened).catch((error) => opened.close().then(() => Promise.reject(error)));
+    try {
+      await opened.writer.attach();
+      await endLongBatch(opened);
+    } catch (error) {
+      await opened.close();
+      throw error;
+    }
     return new LmdbStore(opened, directory, name);
   } catch (error) {
     return storeError(error, `opening the store ${name}`, file);

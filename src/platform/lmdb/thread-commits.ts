@@ -1,6 +1,6 @@
 /**
- * Commits on an I/O thread, which opens the same LMDB environment at the first change. Changes that
- * wait meanwhile share a transaction and its sync, as they do in `lmdb`'s own writer.
+ * Commits on an I/O thread, which opens the same LMDB environment. Changes that
+ * wait for a commit share a transaction and its sync, as they do in `lmdb`'s own writer.
  */
 import type { StoreWrite } from '../../ports/store.ts';
 import { type IoCall, type IoThread, scratchBytes } from '../io/io-threads.ts';
@@ -35,6 +35,11 @@ export class ThreadCommits {
     this.#threads = threads;
     this.#origin = origin;
     this.#closeReader = closeReader;
+  }
+
+  /** Opens the environment on the thread now, which the first change would do otherwise. */
+  attach(): Promise<void> {
+    return this.write([]);
   }
 
   write(records: readonly StoreWrite[], isAppend = false): Promise<void> {

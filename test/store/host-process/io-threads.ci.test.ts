@@ -13,6 +13,7 @@ import { CallBoard } from '../../../src/platform/io/call-board.ts';
 import { scratchBytes } from '../../../src/platform/io/io-threads.ts';
 import { ioThreadsOf, systemOn } from '../../../src/platform/io/leave-pool.ts';
 import { replaceSystem } from '../../../src/platform/io/system.ts';
+import { threadFiles } from '../../../src/platform/io/thread-files.ts';
 import { lookupWithFallback, type NameSources } from '../../../src/platform/net/fallback-lookup.ts';
 import type { OrderedStore } from '../../../src/ports/store.ts';
 import { bucketSuite } from '../../cluster/rigs/bucket-suite.ts';
@@ -38,22 +39,39 @@ diskSuite('on I/O threads', async () => harness(new NodeDisk(folder())));
 storeSuite('on I/O threads', async () => harness(new NodeStores(folder())));
 bucketSuite('on I/O threads', () => DirectoryBucket.open(folder()));
 
-test('a batch larger than the shared memory is committed, but not to a replaced file', async () => {
-  const directory = folder();
-  const open = () => ask<OrderedStore>(world, (then) => new NodeStores(directory).open('kv', then));
+test('the first commit opens no file, and may be larger than the shared memory', async () => {
+  const store = await ask<OrderedStore>(world, (then) => new NodeStores(folder()).open('kv', then));
+  const run = vi.spyOn(threads.data, 'run');
+  onTestFinished(() => run.mockRestore());
   const value = new Uint8Array(scratchBytes + 1).fill(7);
-  const batch = [{ key: Uint8Array.of(1), value }];
-  const first = await open();
-  await act(world, (done) => first.write(batch, done));
-  expect(Buffer.compare(first.get(Uint8Array.of(1))!, value)).toBe(0);
-  await act(world, (done) => first.close(done));
+  await act(world, (done) => store.write([{ key: Uint8Array.of(1), value }], done));
+  expect(run.mock.calls.map(([{ name }]) => name)).toEqual(['commit']);
+  expect(Buffer.compare(store.get(Uint8Array.of(1))!, value)).toBe(0);
+  await act(world, (done) => store.close(done));
+});
 
-  const second = await open();
+test('a store does not open if its file is replaced before the I/O thread has it', async () => {
+  const directory = folder();
   const file = join(directory, 'kv/data.mdb');
-  fs.copyFileSync(file, `${file}.copy`);
-  fs.renameSync(`${file}.copy`, file);
-  expect(await failure(world, (done) => second.write(batch, done))).toBe('disk-failed');
-  await act(world, (done) => second.close(done));
+  const library = system.commitThreads!.lmdbPath();
+  const lmdbPath = vi.spyOn(system.commitThreads!, 'lmdbPath').mockImplementation(() => {
+    fs.copyFileSync(file, `${file}.copy`);
+    fs.renameSync(`${file}.copy`, file);
+    return library;
+  });
+  onTestFinished(() => lmdbPath.mockRestore());
+  const stores = new NodeStores(directory);
+  expect(await failure(world, (then) => stores.open('kv', then))).toBe('disk-failed');
+});
+
+test('a thread that cannot start fails the call, and names the limits', async () => {
+  const { outside } = ioThreadsOf(new CallBoard());
+  onTestFinished(() => outside.close());
+  // Node rejects this flag for a worker.
+  const execArgv = vi.spyOn(process, 'execArgv', 'get').mockReturnValue(['--allow-nothing']);
+  onTestFinished(() => execArgv.mockRestore());
+  const calling = threadFiles(outside).promises.stat(root);
+  await expect(calling).rejects.toThrow(/could not start an I\/O thread .* threads and open files/);
 });
 
 test('calls that hang hold up neither other calls nor the closing of a file', async (context) => {
