@@ -305,7 +305,7 @@ const expected: Readonly<Record<string, string>> = {
   name: `a string of 1 to ${itemNameLengthMax} characters`,
   retryMs: 'a number from 0',
   backoff: 'fixed or exponential',
-  keys: 'new or same',
+  keys: 'new or same, and come with `from`',
   timeoutMs: 'a number from 1, or Infinity',
   pushIds: 'payload or position',
   crashes: 'an integer from 0, or Infinity',
@@ -401,8 +401,10 @@ export function backoffOf(name: string, given: string): 'fixed' | 'exponential' 
   throw wrongValue(name, given, expected.backoff!);
 }
 
-export function keyChoiceOf(name: string, given: string): 'new' | 'same' {
-  if (given === 'new' || given === 'same') return given;
+/** Only a retry `from` a step repeats succeeded ones, so any other would ignore the choice. */
+export function keyChoiceOf(name: string, given: string, from: string | undefined): 'new' | 'same' {
+  const isChoice = given === 'new' || given === 'same';
+  if (isChoice && from !== undefined) return given;
   throw wrongValue(name, given, expected.keys!);
 }
 

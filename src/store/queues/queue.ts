@@ -338,10 +338,9 @@ export class Queue<Value, Given = Value> {
   async retry(id: string, options: RetryOptions = {}): Promise<boolean> {
     checkOptions(options, { ...writeOptionNames, from: true, keys: true }, this.#isStrict());
     const { from, keys: given, ...rest } = options;
-    if (from === undefined) return this.#manage(retryItem, id, rest);
-    escaped(from);
-    const keys = this.#leniently('keys', given, keyChoiceOf);
-    return this.#manage(retryItem, id, rest, { from, keys });
+    if (from !== undefined) escaped(from);
+    const keys = this.#leniently('keys', given, (name, choice) => keyChoiceOf(name, choice, from));
+    return this.#manage(retryItem, id, rest, from === undefined ? {} : { from, keys });
   }
 
   /** Deletes a completed, failed or cancelled item, which frees its id. @returns whether there was one */

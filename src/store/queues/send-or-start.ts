@@ -1,5 +1,5 @@
 /** Turns a call of `workflow.sendOrStart()` into one command, which has both the event and the push. */
-import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
 import { type SendOutcome, sendOrStart } from '../../primitives/queue/send-or-start.ts';
 import { type ItemOptions, itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
@@ -32,15 +32,13 @@ export async function sendOrStartRun(
   options: Partial<SendOrStartOptions<unknown>>,
 ): Promise<SendOutcome> {
   checkOptionsStrictly(options, optionNames);
+  const { start } = options;
+  if (start === undefined) throw wrongValue('start', start, 'the payload of a new run, or null');
   const { core, queue, format } = context;
   const event = describeEvent(queue, given, options);
   const { push } = describePush(context, { ...options, id: given[0] }, strictly);
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
-  const encoding = encodeForCall(
-    format as Format<unknown>,
-    options.start ?? null,
-    core.executor.cluster,
-  );
+  const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.
   const blobs = [ArrayBuffer.isView(encoding) ? encoding : await encoding];
   return new Promise((resolve, reject) => {

@@ -86,6 +86,11 @@ it.each(ways)('a refunded %s needs `keys`, and only `new` pays again', async (wa
   expect(counts).toEqual([1, 2, 2, 3]);
 });
 
+it('`keys` without `from` is rejected, because it would renew nothing', async () => {
+  const flow = rig('native', {}, { strict: true }).store.workflow('w');
+  await rejects(flow.retry('a', { keys: 'new' }), 'invalid-config', 'come with `from`');
+});
+
 it('a failed step keeps its key, since its effect may have happened', async () => {
   const t = await failed('step', (_, { load, pay }) => load().then(() => pay('broken')));
   await t.retry({ from: 'load', keys: 'new' });

@@ -150,6 +150,13 @@ it('sendOrStart() says what it did, and a lost reply sends nothing twice', async
   );
 });
 
+it('sendOrStart() without a payload starts nothing', async () => {
+  const flow = rig().store.workflow('w');
+  for (const options of [undefined, {}, { start: undefined }])
+    await rejects(flow.sendOrStart('a', 'e', 0, options as never), 'invalid-config', 'start');
+  expect(await flow.size()).toBe(0);
+});
+
 it('in the rollback window, sendOrStart() accepts nothing, and the transaction warns', async () => {
   forgetWarnings();
   const t = rig();
