@@ -5,7 +5,7 @@
 
 import type { Release } from '../base/features.ts';
 import { clearExpiry } from './key-expiry.ts';
-import { checkEvents, deliverEvent, eventShape } from './queue/events.ts';
+import { checkEvents, deliverEvents, eventShape } from './queue/events.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
 import {
   checkPush,
@@ -93,7 +93,7 @@ export function applyChanges(
   for (let at = 0; at < messages.length; at++)
     appendMessage(native(view, 'topics'), messages[at]!, blobs[puts.length + pushes.length + at]!);
   for (const send of sends) send.send();
-  for (const event of split?.plain ?? events) deliverEvent(view, event);
+  if (split !== undefined) deliverEvents(view, split.plain);
 }
 
 /** Only the access checks of {@link applyChanges}. */

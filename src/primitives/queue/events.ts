@@ -20,6 +20,7 @@ import {
 } from './journal.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
+import { ReceivedKeys } from './received-keys.ts';
 import { wakeHandler } from './wake-ups.ts';
 
 export const eventFields = {
@@ -35,17 +36,22 @@ export type ItemEvent = is.Infer<typeof eventShape>;
 /**
  * The item that an event is for, and whether the item has already received this idempotency key.
  */
-export function targetOf(view: View, event: ItemEvent) {
+export function targetOf(view: View, event: ItemEvent, received = new ReceivedKeys([event])) {
   const { queue, id } = event;
   const layout = openNativeQueue(view, 'write', queue, 'send()');
   const item = layout.get('waiting', id) ?? layout.failed(id);
-  return { layout, item, isRepeat: item !== undefined && hasReceived(layout, item, event) };
+  const isRepeat = item !== undefined && hasReceived(layout, item, event, received);
+  return { layout, item, isRepeat };
 }
 
-export function hasReceived(items: Items, item: RecordItem, event: ItemEvent): boolean {
-  const { name, idempotencyKey: key } = event;
-  const sent = key === undefined ? undefined : journalOf(items, item)?.sent;
-  return sent?.some((each) => each[1] === key && each[0] === name) === true;
+export function hasReceived(
+  items: Items,
+  item: RecordItem,
+  event: ItemEvent,
+  received: ReceivedKeys,
+): boolean {
+  const sent = event.idempotencyKey === undefined ? undefined : journalOf(items, item)?.sent;
+  return sent !== undefined && received.isIn(sent, event);
 }
 
 export function eventSize({ name, value, idempotencyKey: key }: ItemEvent): number {
@@ -58,8 +64,9 @@ export function eventSize({ name, value, idempotencyKey: key }: ItemEvent): numb
  */
 export function checkEvents(view: View, events: readonly ItemEvent[]): void {
   const totals = new Map<string, { count: number; size: number }>();
+  const received = new ReceivedKeys(events);
   for (const event of events) {
-    const { layout, item, isRepeat } = targetOf(view, event);
+    const { layout, item, isRepeat } = targetOf(view, event, received);
     if (isRepeat) continue;
     const key = `${event.queue}/${event.id}`;
     const total = totals.get(key) ?? {
@@ -74,10 +81,20 @@ export function checkEvents(view: View, events: readonly ItemEvent[]): void {
 }
 
 /** @throws QuorateError `step-limit` */
-export function checkInboxSize(id: string, count: number, size: number): void {
+export function checkInboxSize(
+  id: string,
+  count: number,
+  size: number,
+  remedy = 'send fewer or smaller ones',
+): void {
   if (count <= eventsMax && size <= eventsSizeMax) return;
-  const text = `item "${toText(id)}" can hold ${eventsMax} events and ${eventsSizeMax} characters of JSON: send fewer or smaller ones`;
+  const text = `item "${toText(id)}" can hold ${eventsMax} events and ${eventsSizeMax} characters of JSON: ${remedy}`;
   throw new QuorateError('step-limit', text);
+}
+
+export function deliverEvents(view: View, events: readonly ItemEvent[], isKept = false): void {
+  const received = new ReceivedKeys(events);
+  for (const event of events) deliverEvent(view, event, targetOf(view, event, received), isKept);
 }
 
 /**
@@ -87,7 +104,7 @@ export function checkInboxSize(id: string, count: number, size: number): void {
 export function deliverEvent(
   view: View,
   event: ItemEvent,
-  target = targetOf(view, event),
+  target: ReturnType<typeof targetOf>,
   isKept = false,
 ): void {
   const { layout, item, isRepeat } = target;
