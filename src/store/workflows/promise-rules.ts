@@ -35,7 +35,7 @@ export interface PromiseRules {
   readonly awaitsCall: boolean;
   /** The losers of races that are still running. */
   losers(): Call[];
-  /** The waits that got an event after they had lost a race, so that the handler never saw it. */
+  /** The waits whose event the handler never saw, because they had lost a race or nothing awaited them. */
   unread(): StepRef[];
   /** An idle handler may wait for a held step through a `then` callback, which cannot be observed. */
   watchHeld(): Cancel | undefined;

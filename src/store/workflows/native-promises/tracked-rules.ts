@@ -138,10 +138,14 @@ export class TrackedRules implements PromiseRules {
   }
 
   unread(): StepRef[] {
-    return this.#timers
-      .filter((each) => each.ref.kind === 'wait' && !each.hasReader && hasLostRace(each))
-      .map(({ ref }) => ref)
-      .filter((ref) => this.#records.get(ref)?.result !== undefined);
+    return this.#timers.flatMap((wait) => {
+      const step = wait.ref.kind === 'wait' ? this.#records.get(wait.ref) : undefined;
+      if (step?.result === undefined) return [];
+      const isLoser = !wait.hasReader && hasLostRace(wait);
+      // Since its release, a wait has consumed the event of a plain `send()` even if nothing awaits it.
+      const isIgnored = step.kept !== undefined && isUnused(wait);
+      return isLoser || isIgnored ? wait.ref : [];
+    });
   }
 
   watchHeld(): Cancel | undefined {
@@ -212,5 +216,8 @@ export class TrackedRules implements PromiseRules {
     return state;
   }
 }
+
+const isUnused = ({ isHandled, hasCallback, awaitedAt }: Contender): boolean =>
+  !isHandled && !hasCallback && awaitedAt === undefined;
 
 const hasLostRace = (contender: Contender): boolean => contender.tracker.hasLostRace(contender);
