@@ -9,7 +9,7 @@ import { type NativeView, requireBlobs, rule, type View } from '../view.ts';
 import {
   checkEvents,
   checkInboxSize,
-  deliverEvent,
+  deliverEvents,
   eventFields,
   eventSize,
   hasReceived,
@@ -22,6 +22,7 @@ import { hasFailedByWaiting } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
 import { checkPush, type Push, push, pushShape } from './push.ts';
 import { isFinished } from './queue-state.ts';
+import { ReceivedKeys } from './received-keys.ts';
 import { RecordLayout } from './record-layout.ts';
 
 /** What `sendOrStart()` did: it started a run, sent to an existing one, or found its idempotency key used. */
@@ -50,12 +51,17 @@ export class SendOrStart {
     const layout = this.#layout;
     const known = layout.find(this.#start.id);
     if (known === undefined) return;
-    this.events = this.events.filter((event) => !hasReceived(layout, known, event));
+    const received = new ReceivedKeys(this.events);
+    this.events = this.events.filter((event) => !hasReceived(layout, known, event, received));
     if (this.events.length === 0 || !isFinished(known.state)) return;
     const inherited = keptEventsOf(layout, known);
     const addedSize = this.events.reduce((sum, event) => sum + eventSize(event), 0);
     const count = inherited.length + this.events.length;
-    checkInboxSize(known.id, count, inherited.reduce(addEventSize, addedSize));
+    // No run reads these events, so the inbox stays full until somebody starts one.
+    const start =
+      known.state === 'failed' ? 'retry it' : "push it with ifExists: 'replace-finished'";
+    const remedy = `its ${known.state} run holds ${inherited.length} unread ones, so ${start}`;
+    checkInboxSize(known.id, count, inherited.reduce(addEventSize, addedSize), remedy);
   }
 
   /** Returns whether it has started a run. */
@@ -76,7 +82,7 @@ export class SendOrStart {
     const { layout, item } = targetOf(view, this.events[0]!);
     assert(item !== undefined, 'an id has a run once it is started');
     setStarter(layout, item, { push: start, body: this.#body, delayMs: start.delayMs ?? 0 });
-    for (const event of this.events) deliverEvent(view, event, targetOf(view, event), true);
+    deliverEvents(view, this.events, true);
   }
 }
 

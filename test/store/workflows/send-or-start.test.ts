@@ -91,6 +91,18 @@ describe.each(['call', 'transaction'] as const)('the %s', (form) => {
     expect(t.events()).toEqual([1, 2]);
   });
 
+  it('passes on the event of a wait that nothing has awaited', async () => {
+    const t = setUp(async (run, book) => {
+      const first = run.waitFor('e');
+      void run.waitFor('e');
+      await book(await first);
+      await run.sleep('linger', 1_000);
+    });
+    for (const event of numbers(3)) await t[form](event);
+    await t.pass(10_000);
+    expect(t.events()).toEqual([0, 1, 2]);
+  });
+
   it('counts what a run read before it continued as new', async () => {
     const t = setUp(async (run, book) => {
       const event = await run.waitFor('e', { timeoutMs: 10 });
@@ -118,6 +130,9 @@ describe.each(['call', 'transaction'] as const)('the %s', (form) => {
     });
     await t.pass(10);
     await rejects(t[form](1_000), 'step-limit', '1000 events');
+    await rejects(t[form](1_000), 'step-limit', "push it with ifExists: 'replace-finished'");
+    await t.flow.push(null, { id: 'a', ifExists: 'replace-finished' });
+    await t.pass(10);
     expect(await t.unread()).toEqual(numbers(1_000));
     expect(await t.flow.purge('completed')).toBe(1);
   });
@@ -157,6 +172,33 @@ it('sendOrStart() without a payload starts nothing', async () => {
   expect(await flow.size()).toBe(0);
 });
 
+it.each<[string, (run: WorkflowRun) => unknown]>([
+  ['returns', (run) => run.waitFor('e')],
+  ['passes to then()', (run) => new Promise((resolve) => void run.waitFor('e').then(resolve))],
+  ['reads in then()', (run) => run.waitFor('e').then(() => {})],
+  ['joins', (run) => Promise.all([run.waitFor('e')])],
+  ['maps', (run) => run.map('m', [0], () => run.waitFor('e'))],
+  ['races', (run) => run.race('r', { event: () => run.waitFor('e') })],
+])('a wait that the handler %s has read its event', async (_, handler) => {
+  const t = rig();
+  const flow = t.store.workflow('w');
+  void flow.work((_, run) => handler(run));
+  await flow.sendOrStart('a', 'e', 1, { start: null });
+  await t.pass(100);
+  const { state, events = [] } = (await flow.get('a'))!;
+  expect([state, events]).toEqual(['completed', []]);
+});
+
+it('the full inbox of a failed run asks for a retry', async () => {
+  const t = setUp(once);
+  t.state.isDown = true;
+  await t.call(0);
+  await t.pass(100);
+  const send = () => t.flow.sendOrStart('a', 'e', 'x'.repeat(250_000), { start: null });
+  await Promise.all(numbers(8).map(send));
+  await rejects(send(), 'step-limit', 'its failed run holds 8 unread ones, so retry it');
+});
+
 it('in the rollback window, sendOrStart() accepts nothing, and the transaction warns', async () => {
   forgetWarnings();
   const t = rig();
@@ -172,6 +214,26 @@ it('in the rollback window, sendOrStart() accepts nothing, and the transaction w
     expect(t.logged()).toHaveLength(ifExists ? 1 : 0);
   }
   expect((await flow.get('a'))?.events).toHaveLength(3);
+});
+
+it('in the rollback window, a run that always continues as new loses no event', async () => {
+  const t = setUp(async (run, book) => {
+    await once(run, book);
+    return run.continueAsNew(null);
+  });
+  t.cluster.memory.features = featuresBefore('release-0.7');
+  for (const event of numbers(6)) {
+    t.state.isDown = event >= 2;
+    await t.store.transaction((tx) => {
+      tx.push(t.flow, null, { id: 'a' });
+      tx.send(t.flow, 'a', 'e', event);
+    });
+    await t.pass(700);
+  }
+  t.state.isDown = false;
+  expect(await t.flow.retry('a')).toBe(true);
+  await t.pass(10_000);
+  expect(t.events()).toEqual(numbers(6));
 });
 
 it('sendOrStart() leaves a failed run in place, and its events wait for the retry', async () => {
