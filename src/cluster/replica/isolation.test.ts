@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { ClusterRecord } from '../record/record.ts';
 import { Isolation } from './isolation.ts';
 
-test('only a recent renewal of the same lease shows that the cluster runs', () => {
+test('only repeated, recent renewals of the same lease show that the cluster runs', () => {
   let nowMs = 0;
   const isolation = new Isolation({ monotonicMs: () => nowMs });
   const after = (ms: number, renewals: number, { epoch = 1, isRevoked = false } = {}) => {
@@ -12,7 +12,8 @@ test('only a recent renewal of the same lease shows that the cluster runs', () =
       lease: { durationMs: 30_000, renewals, isRevoked },
     } as ClusterRecord);
   };
-  expect([after(0, 1), after(1_000, 1)]).toEqual([undefined, undefined]);
+  // The first record was read before the members died, and they renewed the lease once more.
+  expect([after(0, 0), after(1_000, 1), after(1_000, 1)]).toEqual(Array(3).fill(undefined));
   expect(after(4_000, 2)).toContain('being renewed, but this replica reaches no member');
   expect(after(14_999, 2)).toBeDefined();
   expect([

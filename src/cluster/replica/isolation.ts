@@ -8,13 +8,14 @@ const attemptMsMax = 30_000;
 export class Isolation {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #last: { readonly record: ClusterRecord | undefined; readonly atMs: number } | undefined;
-  #renewedMs = -Infinity;
+  /** When the last two renewals were noticed. One alone may have preceded the outage. */
+  #renewed = { previousMs: -Infinity, latestMs: -Infinity };
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
   }
 
-  /** Call it whenever no member responds. Returns a message if the lease was renewed meanwhile. */
+  /** Call it whenever no member responds. Returns a message if the lease keeps being renewed. */
   explain(record: ClusterRecord | undefined, detail?: string): string | undefined {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#last;
@@ -23,9 +24,12 @@ export class Isolation {
     const lease = record?.lease;
     // A revocation raises the count too.
     if (!before || !lease || lease.isRevoked) return undefined;
-    const isRecent = nowMs - last!.atMs < Math.max(lease.durationMs, attemptMsMax);
-    if (isRecent && lease.renewals > before.renewals) this.#renewedMs = nowMs;
-    if (nowMs - this.#renewedMs >= lease.durationMs / 2) return undefined;
+    const gapMsMax = Math.max(lease.durationMs, attemptMsMax);
+    if (nowMs - last!.atMs < gapMsMax && lease.renewals > before.renewals)
+      this.#renewed = { previousMs: this.#renewed.latestMs, latestMs: nowMs };
+    const { previousMs, latestMs } = this.#renewed;
+    const isRepeated = latestMs - previousMs < gapMsMax;
+    if (!isRepeated || nowMs - latestMs >= lease.durationMs / 2) return undefined;
     return `the cluster is running, since its lease is being renewed, but this replica reaches no member${detail ? ` (${detail})` : ''}. Replicas must connect to each other directly: check \`advertise\` and the firewall. Cloud Run services, Heroku's Common Runtime and App Runner do not allow that`;
   }
 }
