@@ -2,6 +2,7 @@
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { type HasHistory, KnownHistory } from '../../cluster/replica/history.ts';
 import type { RangeRequest, RangeResponse } from '../../mvcc/request.ts';
+import { onBeat } from '../../ports/beats.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import {
   type AttemptLimits,
@@ -54,7 +55,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
     const { obstacle, memberName, clock } = backend;
     if (obstacle !== reportedObstacle) channel.notify('obstacle', obstacle);
     if (memberName && memberName !== reportedName) channel.notify('memberName', memberName);
-    cancel = clock.after(statusEveryMs, () => reportStatus(obstacle, memberName));
+    cancel = onBeat(clock, statusEveryMs, () => reportStatus(obstacle, memberName));
   };
   reportStatus('');
   whenFired([channel.ended], () => {
