@@ -12,19 +12,33 @@ export interface IoSetup {
   readonly progress: Int32Array;
   /** Not zero once the process exits. */
   readonly exiting: Int32Array;
-  /** Set to 1 after a request is posted. */
-  readonly posted: Int32Array;
+  readonly slot: SlotMemory;
+}
+
+/** See write-slot.ts. */
+export interface SlotMemory {
+  /** One of `orders`. The thread resets it. */
+  readonly order: Int32Array;
+  readonly orders: { readonly none: number; readonly write: number; readonly leave: number };
+  /** Notified after each write. */
+  readonly written: Int32Array;
+  /**
+   * A write's descriptor, length and position. Its result replaces the first: the bytes written, or
+   * the negated length of an error, which the scratch memory then holds as JSON.
+   */
+  readonly numbers: Float64Array;
 }
 
 /** The third element replaces the scratch memory, if that is too small. */
 export type IoRequest = readonly [name: string, args: readonly unknown[], large?: Uint8Array];
 export type IoReply = readonly [error: object | null, value?: unknown, large?: Uint8Array];
 
-/** Returns a function that runs a request, and posts its reply. */
-export function ioProgram(load: NodeJS.Require): (request: IoRequest) => void {
+/** Runs a request, unless the process exits. */
+type Perform = (request: IoRequest) => IoReply | undefined;
+
+export function ioProgram(load: NodeJS.Require): Perform {
   const threads: typeof import('node:worker_threads') = load('node:worker_threads');
   const fs: typeof import('node:fs') = load('node:fs');
-  const port = threads.parentPort!;
   const { scratch, progress, exiting }: IoSetup = threads.workerData;
   const databases = new Map<number, RootDatabase<Uint8Array, Uint8Array>>();
   let addressOf: (bytes: Uint8Array) => number;
@@ -94,11 +108,24 @@ export function ioProgram(load: NodeJS.Require): (request: IoRequest) => void {
     }
   }
 
-  function serve(request: IoRequest): void {
+  return (request) => {
     Atomics.add(progress, 0, 1);
     const reply = Atomics.load(exiting, 0) === 0 ? run(request) : undefined;
     Atomics.add(progress, 0, 1);
     Atomics.notify(progress, 0);
+    return reply;
+  };
+}
+
+/** Posts one message when it is ready, and then replies to each request. */
+export function ioLoop(load: NodeJS.Require, perform: Perform): void {
+  const threads: typeof import('node:worker_threads') = load('node:worker_threads');
+  const port = threads.parentPort!;
+  const { scratch, slot }: IoSetup = threads.workerData;
+  const { order, orders, written, numbers } = slot;
+
+  function serveMessage(request: IoRequest): void {
+    const reply = perform(request);
     if (reply === undefined) return;
     // This thread seldom collects garbage, so it gives large buffers away.
     const moved = [request[2], reply[1]]
@@ -106,30 +133,29 @@ export function ioProgram(load: NodeJS.Require): (request: IoRequest) => void {
       .map((each) => (each as Uint8Array<ArrayBuffer>).buffer);
     port.postMessage(request[2] === undefined ? reply.slice(0, 2) : reply, moved);
   }
-  return serve;
-}
 
-/** Posts one message when it is ready, and then serves each request. */
-export function ioLoop(load: NodeJS.Require, serve: (request: IoRequest) => void): void {
-  const threads: typeof import('node:worker_threads') = load('node:worker_threads');
-  const port = threads.parentPort!;
-  const { posted }: IoSetup = threads.workerData;
-
-  function awaitRequest(): IoRequest {
-    Atomics.store(posted, 0, 0);
-    const received = threads.receiveMessageOnPort(port);
-    if (received === undefined) Atomics.wait(posted, 0, 0);
-    return received?.message ?? awaitRequest();
+  function nextOrder(): number {
+    while (Atomics.load(order, 0) === orders.none) Atomics.wait(order, 0, orders.none);
+    return Atomics.exchange(order, 0, orders.none);
   }
 
-  port.on('message', (first: IoRequest) => {
-    // A turn of the event loop costs as much as a write. Other calls may leave work for that loop.
-    let request = first;
-    serve(request);
-    while (request[0] === 'write') {
-      request = awaitRequest();
-      serve(request);
+  function serveSlot(): void {
+    const reply = perform(['write', [numbers[0], numbers[1], numbers[2]]]);
+    if (reply === undefined) return;
+    if (reply[0] === null) numbers[0] = reply[1] as number;
+    else {
+      const error = Buffer.from(JSON.stringify(reply[0]));
+      scratch.set(error);
+      numbers[0] = -error.length;
     }
+    Atomics.notify(written, 0);
+  }
+
+  port.on('message', (request: IoRequest) => {
+    serveMessage(request);
+    // Other calls may leave work for the event loop, so the thread does not block after them.
+    if (request[0] !== 'write') return;
+    while (nextOrder() === orders.write) serveSlot();
   });
   port.postMessage([null]);
 }

@@ -7,6 +7,7 @@
 import { Worker } from 'node:worker_threads';
 import { keptOptions } from '../process/worker-options.ts';
 import { type IoReply, type IoRequest, type IoSetup, ioLoop, ioProgram } from './io-program.ts';
+import { WriteSlot } from './write-slot.ts';
 
 /** Only the pages that calls have used take memory. */
 export const scratchBytes = 4 * 2 ** 20;
@@ -40,6 +41,7 @@ export interface IoThread {
 interface Runner extends IoThread {
   readonly worker: Worker;
   readonly setup: IoSetup;
+  readonly slot: WriteSlot;
   state: 'starting' | 'idle' | IoCall;
   sinceMs: number;
 }
@@ -78,10 +80,24 @@ export class IoThreads {
       const at = this.#queue.findIndex(({ call }) =>
         call.thread === undefined ? !isSpare : call.thread === runner,
       );
-      if (at !== -1) send(runner, this.#queue.splice(at, 1)[0]!.call);
+      if (at !== -1) this.#send(runner, this.#queue.splice(at, 1)[0]!.call);
     }
     const mayNeedHelp = this.#queue.some(({ call }) => !call.thread || call.delayed);
     if (mayNeedHelp) this.#waitTimer ??= setTimeout(() => this.#helpWaiting(), waitMsMax);
+  }
+
+  #send(runner: Runner, call: IoCall): void {
+    const { name, args, length = 0 } = call;
+    const large = length > scratchBytes ? new Uint8Array(length) : undefined;
+    call.fill?.(large ?? runner.setup.scratch);
+    runner.state = call;
+    runner.sinceMs = performance.now();
+    const fitsSlot = name === 'write' && large === undefined;
+    if (fitsSlot && runner.slot.isWatched)
+      return runner.slot.write(args, (reply) => this.#replied(runner, reply));
+    const request: IoRequest = large ? [name, args, large] : [name, args];
+    runner.worker.postMessage(request, large && [large.buffer]);
+    runner.slot.posted(name);
   }
 
   #helpWaiting(): void {
@@ -107,8 +123,9 @@ export class IoThreads {
     const taken = [...this.#runners].map(({ setup }) => setup.progress);
     const progress = counters.find((counter) => !taken.includes(counter));
     if (progress === undefined) return;
-    const posted = new Int32Array(new SharedArrayBuffer(4));
-    const setup = { scratch: alignedScratch(), progress, exiting, posted };
+    const scratch = alignedScratch();
+    const slot = new WriteSlot(scratch);
+    const setup = { scratch, progress, exiting, slot: slot.memory };
     let worker: Worker;
     try {
       worker = new Worker(`(${ioLoop})(require, (${ioProgram})(require))`, {
@@ -120,7 +137,7 @@ export class IoThreads {
     } catch (error) {
       return this.#failedToStart(error);
     }
-    const runner: Runner = { worker, setup, held: 0, state: 'starting', sinceMs: 0 };
+    const runner: Runner = { worker, setup, slot, held: 0, state: 'starting', sinceMs: 0 };
     this.#runners.add(runner);
     worker.on('message', (reply: IoReply) => this.#replied(runner, reply));
     worker.on('error', (error: Error) => {
@@ -183,18 +200,6 @@ export class IoThreads {
 
 function isStuck({ state, sinceMs }: Runner, nowMs: number): boolean {
   return typeof state === 'object' && nowMs - sinceMs >= stuckAfterMs;
-}
-
-function send(runner: Runner, call: IoCall): void {
-  const { name, args, length = 0 } = call;
-  const large = length > scratchBytes ? new Uint8Array(length) : undefined;
-  call.fill?.(large ?? runner.setup.scratch);
-  runner.state = call;
-  runner.sinceMs = performance.now();
-  const request: IoRequest = large ? [name, args, large] : [name, args];
-  runner.worker.postMessage(request, large && [large.buffer]);
-  Atomics.store(runner.setup.posted, 0, 1);
-  Atomics.notify(runner.setup.posted, 0);
 }
 
 /** Direct I/O needs aligned memory, and V8 starts a growable buffer on a page boundary. */

@@ -74,6 +74,25 @@ test('a thread that cannot start fails the call, and names the limits', async ()
   await expect(calling).rejects.toThrow(/could not start an I\/O thread .* threads and open files/);
 });
 
+test('a run of writes goes on after one that fails, a large one and another call', async () => {
+  const path = join(folder(), 'file');
+  const file = await system.fs.promises.open(path, 'w');
+  const readOnly = await system.fs.promises.open(path, 'r');
+  const large = new Uint8Array(scratchBytes + 1).fill(9);
+  const far = 2 ** 32;
+  for (const byte of [1, 2, 3]) await file.writeFile(Uint8Array.of(byte));
+  const failed = { code: 'EBADF', syscall: 'write', message: expect.stringContaining('EBADF') };
+  await expect(readOnly.write(large, 0, 1, 0)).rejects.toMatchObject(failed);
+  expect(await file.write(Uint8Array.of(4, 5), 0, 2, 3)).toEqual({ bytesWritten: 2 });
+  expect(await file.write(large, 0, large.length, 5)).toEqual({ bytesWritten: large.length });
+  await file.write(Uint8Array.of(6), 0, 1, far);
+  expect((await file.stat()).size).toBe(far + 1);
+  const start = new Uint8Array(6);
+  await readOnly.read(start, 0, start.length, 0);
+  expect([...start]).toEqual([1, 2, 3, 4, 5, 9]);
+  await Promise.all([file.close(), readOnly.close()]);
+});
+
 test('calls that hang hold up neither other calls nor the closing of a file', async (context) => {
   context.skip(process.platform === 'win32', 'Windows has no named pipes in its file system');
   const directory = folder();
