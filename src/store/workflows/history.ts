@@ -4,6 +4,7 @@ import { hashOf } from '../../primitives/queue/journal-index.ts';
 import {
   groupPath,
   groupsOf,
+  holdsEvent,
   isRewound,
   keyOf,
   labelOf,
@@ -34,6 +35,8 @@ export class History {
   readonly #lagging = new Set<string>();
   readonly #enteredLocks = new Set<object>();
   #hasReported = false;
+  /** The `order` of the latest step that an earlier execution ran; Infinity if one has not ended. */
+  #actedUpTo = 0;
   #loaded: StepRecords['header'] = {};
 
   constructor(link: HostLink, records: StepRecords) {
@@ -57,6 +60,7 @@ export class History {
   add(step: Step): void {
     // A retry keeps these although it removes the calls before them.
     if (step.kind === 'patch' || step.stoppedBy !== undefined || isRewound(step)) return;
+    if (step.kind === 'step') this.#actedUpTo = Math.max(this.#actedUpTo, rankOf(step));
     for (const { path, parent } of groupsOf(step)) this.#add(parent, path, step);
     this.#add(step.branch ?? '', entryOf(step), step);
   }
@@ -125,6 +129,20 @@ export class History {
         if (this.#fails) throw error;
       }
     }
+  }
+
+  /** The waits that changed code has skipped, with an event of send-or-start that no step can have acted on. */
+  skippedEvents(): Step[] {
+    // Unchanged code also leaves calls unreached, in the branches that lost a race.
+    const paths = this.#hasReported ? [...this.#unreached.keys()] : [''];
+    const skipped = new Set<Step>();
+    for (const path of paths)
+      for (const ref of this.#unreached.get(path)?.values() ?? []) {
+        const step = this.#records.get(ref)!;
+        const holdsKeptEvent = holdsEvent(step) && step.kept !== undefined;
+        if (holdsKeptEvent && step.order! > this.#actedUpTo) skipped.add(step);
+      }
+    return [...skipped];
   }
 
   firstUnreached(path: string): Step | undefined {

@@ -67,7 +67,7 @@ export async function continueAsNew(
 
 function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'unread'> {
   if (runner === undefined) return { seen: 0 };
-  const { open, state, records, rules, root } = runner;
+  const { open, state, records, rules, root, history } = runner;
   const inRaces = open
     .all()
     .flatMap((call) => call.unread?.(state.leaving) ?? [])
@@ -75,7 +75,8 @@ function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'un
       const step = records.get(key);
       return step !== undefined && holdsEvent(step) ? refOf(step) : [];
     });
-  const unread = [...rules.unread(), ...inRaces].slice(-eventsMax);
+  const skipped = history.skippedEvents().map(refOf);
+  const unread = [...skipped, ...rules.unread(), ...inRaces].slice(-eventsMax);
   return { seen: root.last?.order ?? 0, unread: unread.length > 0 ? unread : undefined };
 }
 
