@@ -167,7 +167,7 @@ export const errorCodes = {
   'version-mismatch': {
     retryable: false,
     meaning:
-      'Two members have no protocol version in common, or stored data has an unsupported version.',
+      'Two members have no protocol version in common, stored data has an unsupported version, or a call needs newer members.',
   },
   'unknown-group': { retryable: false, meaning: 'There is no group of that id or name.' },
   'duplicate-member': {

@@ -134,18 +134,10 @@ export class Engine {
     const requests = new GroupRequests(context, { system, transfers, pendingCalls });
     const clients = new ClientCalls(context, { system, requests });
     const lostDisks = new LostDisks(context, { ...init, hasSecret: init.mac !== undefined });
-    const parts = {
-      system,
-      snapshots,
-      hashes,
-      messages,
-      pendingCalls,
-      clients,
-      lostDisks,
-      abstentions,
-    };
+    const servers = { system, snapshots, hashes, messages, pendingCalls, clients, lostDisks };
     const faults = (): readonly string[] => this.faults;
-    const calls = new IncomingCalls(context, { ...parts, cluster, admits, features, faults });
+    const parts = { ...servers, abstentions, cluster, admits, features, faults };
+    const calls = new IncomingCalls(context, parts);
     // As in etcd, a server ignores its configured initial members once it has data.
     const listed = init.isOperated ? { named: new Map(), addresses: () => [] } : init.hints;
     const splits = new SplitWatch(context, cluster, listed);
