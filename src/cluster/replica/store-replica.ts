@@ -150,15 +150,27 @@ export class StoreReplica {
   }
 
   async #prepare(managed: ManagedMember, store: LocalStore): Promise<void> {
-    const { bucket } = managed.manager;
-    // A restore raises the revision, after which an unused store would no longer switch by itself.
-    if (bucket?.firstBackup.barsEntry === true) await store.activateNativeCommands();
-    const holdMs = bucket?.keeper.records.latest?.sessionHoldMs;
-    if (holdMs !== undefined && this.life.phase.hasClaim) await store.endRestoredSessions();
+    await this.#writeFirstEntries(managed, store);
     await this.#replica!.checkResumed(managed);
     if (managed.member.isClosing) return;
     store.use();
     await this.#replica!.releaseConnection();
+  }
+
+  /** Like the other steps of a start, it waits for a slow disk. Both writes can be repeated. */
+  async #writeFirstEntries(managed: ManagedMember, store: LocalStore): Promise<void> {
+    const { member, manager } = managed;
+    try {
+      // A restore raises the revision, after which an unused store would no longer switch by itself.
+      if (manager.bucket?.firstBackup.barsEntry === true) await store.activateNativeCommands();
+      const holdMs = manager.bucket?.keeper.records.latest?.sessionHoldMs;
+      if (holdMs !== undefined && this.life.phase.hasClaim) await store.endRestoredSessions();
+    } catch (err) {
+      const hasTimedOut = isQuorateError(err) && err.code.startsWith('request-timed-out');
+      if (!hasTimedOut || member.isClosing) throw err;
+      member.logger.warn({ err }, 'a write of this start has timed out; retrying. Check the disk');
+      await this.#writeFirstEntries(managed, store);
+    }
   }
 }
 

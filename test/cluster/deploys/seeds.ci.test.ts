@@ -23,6 +23,7 @@ test.each([
   [192, 'orderly'],
   [20_246, 'volumes'],
   [21_386, 'volumes'],
+  [30_602, 'hostile'],
   [301_169, 'busy'],
   [7_301_722, 'hostile'],
   [8_002_081, 'volumes'],
