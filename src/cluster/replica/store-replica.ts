@@ -5,7 +5,7 @@ import { hasCode, isQuorateError } from '../../base/has-code.ts';
 import type { Member } from '../../member/member.ts';
 import type { Tuning } from '../../member/startup-options.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
-import { waitAtMost } from '../../ports/sleep.ts';
+import { sleep, waitAtMost } from '../../ports/sleep.ts';
 import type { ManagedStore } from '../member/manager.ts';
 import type { ClusterMemberOptions } from '../options.ts';
 import type { ClusterConnection } from './cluster-connection.ts';
@@ -40,6 +40,9 @@ export interface StoreReplicaInit {
 const closingMsMax = 20_000;
 /** The replica serves as a client while a member that needs longer is still closing. */
 const closingBrieflyMs = 250;
+
+/** A lost connection fails a write at once, with the code of a timeout. */
+const retryAfterMs = 500;
 
 export class StoreReplica {
   readonly life = new Lifecycle();
@@ -169,6 +172,7 @@ export class StoreReplica {
       const hasTimedOut = isQuorateError(err) && err.code.startsWith('request-timed-out');
       if (!hasTimedOut || member.isClosing) throw err;
       member.logger.warn({ err }, 'a write of this start has timed out; retrying. Check the disk');
+      await sleep(this.#init.ports.clock, retryAfterMs, [manager.member.stopped]);
       await this.#writeFirstEntries(managed, store);
     }
   }
