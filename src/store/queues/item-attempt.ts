@@ -69,6 +69,9 @@ interface Returned {
 }
 type Outcome = Returned | { readonly error: unknown };
 
+const isEndRejected = (error: unknown): boolean =>
+  isRejection(error) || hasCode(error, 'workflow-mismatch');
+
 export class ItemAttempt implements StepHost {
   readonly context: QueueContext;
   readonly id: string;
@@ -296,10 +299,10 @@ export class ItemAttempt implements StepHost {
     void this.#decide(async () => {
       try {
         const encoded = writes.size === 0 ? undefined : await writes.encode();
-        const task = { ...this.#task('continue a run as new'), isFinal: isRejection };
+        const task = { ...this.#task('continue a run as new'), isFinal: isEndRejected };
         await this.context.core.client.supervise(task, () => continueAsNew(steps!, body, encoded));
       } catch (error) {
-        if (!this.context.core.client.closed.aborted) await this.#fail(error);
+        if (!this.context.core.client.closed.aborted) await this.#failToEnd(error);
       }
     });
   }
@@ -403,7 +406,7 @@ export class ItemAttempt implements StepHost {
     if (writes !== undefined) warnAboutOwnPush(this.context, this.claim, writes);
     let attempts = 0;
     const isFinal = (error: unknown): boolean =>
-      isRejection(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
+      isEndRejected(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
     try {
       const isCompleted = await core.client.supervise(
         { action: 'complete a queue item', fields: this.logFields, isFinal },
@@ -423,9 +426,14 @@ export class ItemAttempt implements StepHost {
       if (result && hasCode(error, 'request-too-large'))
         return this.#complete(returned, isLate, resultNotKept);
       // The next attempt meets the same error, and has a claim to report it with.
-      if (!isLate) await this.#fail(error);
+      if (!isLate) await this.#failToEnd(error);
     }
     return false;
+  }
+
+  #failToEnd(err: unknown): Promise<void> {
+    this.#isFatal ||= hasCode(err, 'workflow-mismatch');
+    return this.#fail(err);
   }
 
   #interruptedOrFailed(err: unknown): Promise<unknown> {

@@ -4,7 +4,6 @@ import { hashOf } from '../../primitives/queue/journal-index.ts';
 import {
   groupPath,
   groupsOf,
-  holdsEvent,
   isRewound,
   keyOf,
   labelOf,
@@ -22,6 +21,9 @@ const entryOf = (ref: StepRef): string => (ref.kind === 'race' ? groupPath(ref) 
 const endOf = ({ endedMs = Number.POSITIVE_INFINITY }: Step): number => endedMs;
 const rankOf = ({ order, endedMs }: Step): number =>
   order ?? (endedMs === undefined ? Number.POSITIVE_INFINITY : 0);
+/** A retry keeps the other records although it removes the calls before them. */
+const isReplayed = (step: Step): boolean =>
+  step.kind !== 'patch' && step.stoppedBy === undefined && !isRewound(step);
 
 export class History {
   /** Code without one of this code's patches has made calls, so a mismatch may repeat their work. */
@@ -35,8 +37,6 @@ export class History {
   readonly #lagging = new Set<string>();
   readonly #enteredLocks = new Set<object>();
   #hasReported = false;
-  /** The `order` of the latest step that an earlier execution ran; Infinity if one has not ended. */
-  #actedUpTo = 0;
   #loaded: StepRecords['header'] = {};
 
   constructor(link: HostLink, records: StepRecords) {
@@ -58,9 +58,7 @@ export class History {
   }
 
   add(step: Step): void {
-    // A retry keeps these although it removes the calls before them.
-    if (step.kind === 'patch' || step.stoppedBy !== undefined || isRewound(step)) return;
-    if (step.kind === 'step') this.#actedUpTo = Math.max(this.#actedUpTo, rankOf(step));
+    if (!isReplayed(step)) return;
     for (const { path, parent } of groupsOf(step)) this.#add(parent, path, step);
     this.#add(step.branch ?? '', entryOf(step), step);
   }
@@ -131,18 +129,18 @@ export class History {
     }
   }
 
-  /** The waits that changed code has skipped, with an event of send-or-start that no step can have acted on. */
-  skippedEvents(): Step[] {
-    // Unchanged code also leaves calls unreached, in the branches that lost a race.
-    const paths = this.#hasReported ? [...this.#unreached.keys()] : [''];
-    const skipped = new Set<Step>();
-    for (const path of paths)
-      for (const ref of this.#unreached.get(path)?.values() ?? []) {
-        const step = this.#records.get(ref)!;
-        const holdsKeptEvent = holdsEvent(step) && step.kept !== undefined;
-        if (holdsKeptEvent && step.order! > this.#actedUpTo) skipped.add(step);
-      }
-    return [...skipped];
+  /** The latest records of the calls that it has not reached, by the path of their branch. */
+  unreachedByBranch(): [path: string, steps: Step[]][] {
+    return Array.from(this.#unreached, ([path, entries]) => {
+      // The entry of a race or map holds a step of an inner branch.
+      const own = [...entries.values()].filter(({ branch = '' }) => branch === path);
+      return [path, own.map((step) => this.#records.get(step)!)];
+    });
+  }
+
+  hasReached(step: Step): boolean {
+    if (step.kind === 'race') return this.#reachedGroups.has(groupPath(step));
+    return isReplayed(step) && !this.#unreached.get(step.branch ?? '')?.has(keyOf(step));
   }
 
   firstUnreached(path: string): Step | undefined {

@@ -16,6 +16,7 @@ import { runBranch } from './call-context.ts';
 import { markLost } from './lost-promises.ts';
 import { losersOf, lossesOf, withLosses } from './race-losses.ts';
 import { recordFailure, reviveFailure } from './recorded-failure.ts';
+import { unfollowedEvents } from './skipped-events.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 
 const effects = { returned: 'done', stopped: 'none', unknown: 'unknown' } as const;
@@ -181,7 +182,11 @@ class Race {
 
   /** The pending steps, and the sleeps and waits that no step has followed. A retry of the race repeats them. */
   #unfinished(steps: readonly Step[]): Step[] {
-    const unfollowed = new Set(this.#unfollowed(this.#losers()));
+    const unreached = steps.filter((step) => !this.#runner.history.hasReached(step));
+    const unfollowed = new Set([
+      ...this.#unfollowed(this.#losers()),
+      ...unfollowedEvents(unreached, steps).map(keyOf),
+    ]);
     return steps
       .filter((step) => {
         if (step.endedMs === undefined) return true;

@@ -12,6 +12,7 @@ import { escaped } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
+import { checkUnreachedWaits } from './skipped-events.ts';
 import { originOf, type StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
@@ -65,9 +66,10 @@ export async function continueAsNew(
     .value;
 }
 
+/** @throws QuorateError `workflow-mismatch` */
 function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'unread'> {
   if (runner === undefined) return { seen: 0 };
-  const { open, state, records, rules, root, history } = runner;
+  const { open, state, records, rules, root } = runner;
   const inRaces = open
     .all()
     .flatMap((call) => call.unread?.(state.leaving) ?? [])
@@ -75,8 +77,8 @@ function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'un
       const step = records.get(key);
       return step !== undefined && holdsEvent(step) ? refOf(step) : [];
     });
-  const skipped = history.skippedEvents().map(refOf);
-  const unread = [...skipped, ...rules.unread(), ...inRaces].slice(-eventsMax);
+  const late = checkUnreachedWaits(runner).map(refOf);
+  const unread = [...late, ...rules.unread(), ...inRaces].slice(-eventsMax);
   return { seen: root.last?.order ?? 0, unread: unread.length > 0 ? unread : undefined };
 }
 

@@ -236,40 +236,6 @@ it('in the rollback window, a run that always continues as new loses no event', 
   expect(t.events()).toEqual(numbers(6));
 });
 
-it.each([
-  ['is renamed', (run: WorkflowRun) => run.waitFor('renamed', { timeoutMs: 5_000 })],
-  ['is removed', async () => {}],
-])('if a wait %s, the events that no step has used pass to the next run', async (_, changed) => {
-  const t = rig();
-  const flow = t.store.workflow('w');
-  const booked: unknown[] = [];
-  const inPairs = async (_: unknown, run: WorkflowRun) => {
-    for (;;) {
-      const pair = [await run.waitFor('e'), await run.waitFor('e')];
-      await run.step('book', () => void booked.push(...pair));
-    }
-  };
-  const send = (event: number) => flow.sendOrStart('a', 'e', event, { start: null });
-  async function deploy(handler: (value: unknown, run: WorkflowRun) => unknown): Promise<void> {
-    const stop = new AbortController();
-    const working = flow.work(handler, { signal: stop.signal });
-    await t.pass(60_000);
-    stop.abort();
-    await t.within(60_000, working);
-  }
-  for (const event of numbers(3)) await send(event);
-  await deploy(inPairs);
-  await send(3);
-  await deploy(async (_, run) => {
-    await changed(run);
-    await run.step('other', () => {});
-  });
-  expect((await flow.get('a'))?.events?.map(({ value }) => value)).toEqual([2, 3]);
-  await send(4);
-  await deploy(inPairs);
-  expect(booked).toEqual([0, 1, 2, 3]);
-});
-
 it('sendOrStart() leaves a failed run in place, and its events wait for the retry', async () => {
   const t = setUp(once, { keepFailed: { count: 0 } });
   t.state.isDown = true;

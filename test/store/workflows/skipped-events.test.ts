@@ -1,0 +1,131 @@
+/** An event of send-or-start is neither lost nor handled twice if a replay does not reach its wait. */
+import { describe, expect, it } from 'vitest';
+import { json, type WorkflowRun } from '../../../src/store.ts';
+import { rig } from '../support/rig.ts';
+import { all } from '../support/virtual-cluster.ts';
+
+type Code = (run: WorkflowRun) => Promise<unknown>;
+
+function setUp() {
+  const t = rig();
+  const flow = t.store.workflow('w', json(), { keepCompleted: { count: 0 } });
+  const booked: unknown[] = [];
+  const book = (run: WorkflowRun, event: unknown) =>
+    run.step('book', () => void booked.push(event));
+  const send = (event: number) => flow.sendOrStart('a', 'e', event, { start: null });
+  async function deploy(code: Code): Promise<void> {
+    const stop = new AbortController();
+    const working = flow.work((_, run) => code(run), { signal: stop.signal });
+    await t.pass(5_000);
+    stop.abort();
+    await t.within(60_000, working);
+  }
+  const eventsInWaits = async (id: string) =>
+    (await flow.get(id))?.steps.flatMap(({ name, result }) => (name === 'e' && result) || []);
+  return { ...t, flow, booked, book, send, deploy, eventsInWaits };
+}
+
+const otherWork: Code = async (run) => {
+  await run.step('other', () => {});
+  await run.sleep('pause', 1_000);
+};
+
+describe.each<[string, (run: WorkflowRun, code: Code) => Promise<unknown>]>([
+  ['in the handler', (run, code) => code(run)],
+  ['in a map', (run, code) => run.map('m', [0], () => code(run))],
+  ['in a race', (run, code) => run.race('r', { only: () => code(run) })],
+])('a wait %s', (_, around) => {
+  it.each<[string, Code]>([
+    ['runs a step and suspends', otherWork],
+    ['renames it', (run) => run.waitFor('renamed', { timeoutMs: 1_000 })],
+    ['returns at once', async () => {}],
+  ])('fails its run if changed code %s, until the old code is back', async (_, changed) => {
+    const t = setUp();
+    const original: Code = (run) => around(run, async () => t.book(run, await run.waitFor('e')));
+    await t.flow.push(null, { id: 'a' });
+    await t.deploy(original);
+    await t.send(1);
+    await t.deploy((run) => around(run, changed));
+    expect(await t.flow.get('a')).toMatchObject({
+      state: 'failed',
+      attempts: 1,
+      code: 'workflow-mismatch',
+    });
+    expect(await t.eventsInWaits('a')).toEqual([1]);
+    await t.flow.retry('a');
+    await t.deploy(original);
+    expect([t.booked, await t.flow.get('a')]).toEqual([[1], undefined]);
+  });
+});
+
+it.each<[string, Code]>([
+  ['completes', async () => {}],
+  ['continues as new', (run) => run.continueAsNew(null)],
+])('changed code that %s passes no handled event to the next run', async (_, changed) => {
+  const t = setUp();
+  const loop: Code = async (run) => {
+    for (;;) await t.book(run, await run.waitFor('e'));
+  };
+  await t.send(1);
+  await t.deploy(loop);
+  for (const event of [2, 3]) await t.send(event);
+  let calls = 0;
+  await t.deploy((run) => (calls++ === 0 ? changed(run) : loop(run)));
+  await t.flow.push(null, { id: 'a', ifExists: 'replace-finished' });
+  await t.deploy(loop);
+  const [moved] = await all(t.flow.list('failed'));
+  expect(t.booked).toEqual([1, 3]);
+  expect(await t.eventsInWaits(moved!.id)).toEqual([1, 2]);
+});
+
+it('changed code in a branch that then loses its race fails the run', async () => {
+  const t = setUp();
+  const racing = (code: Code): Code => {
+    return (run) => run.race('r', { work: () => code(run), stop: () => run.waitFor('stop') });
+  };
+  await t.flow.push(null, { id: 'a' });
+  await t.deploy(racing((run) => run.waitFor('e')));
+  await t.send(1);
+  const changed = racing((run) => otherWork(run).then(() => run.waitFor('never')));
+  await t.deploy(changed);
+  await t.flow.send('a', 'stop');
+  await t.deploy(changed);
+  expect((await t.flow.get('a'))?.state).toBe('failed');
+  expect(await t.eventsInWaits('a')).toEqual([1]);
+});
+
+it.each<[string, Code]>([
+  ['loses its race', (run) => run.waitFor('stop')],
+  ['ends with its run', (run) => run.waitFor('stop').then(() => run.continueAsNew(null))],
+])(
+  'a branch that is late behind a lock and %s gives back what no step has followed',
+  async (_, stop) => {
+    const t = setUp();
+    const racing: Code = async (run) => {
+      const work = async () => {
+        await t.store.lock('l', () => run.step('prepare', () => {}));
+        await t.book(run, await run.waitFor('e'));
+        await run.waitFor('e');
+        await run.waitFor('never');
+      };
+      await run.race('r', { work, stop: () => stop(run) });
+      await otherWork(run);
+    };
+    for (const event of [1, 2]) await t.send(event);
+    await t.deploy(racing);
+    await t.flow.send('a', 'stop');
+    const held = t.store.lock('l', () => t.sleep(100));
+    await t.deploy(racing);
+    await held;
+    expect([t.booked, (await t.flow.counts()).failed]).toEqual([[1, 2], 0]);
+  },
+);
+
+it('changed code may skip a wait that holds an event of send()', async () => {
+  const t = setUp();
+  await t.flow.push(null, { id: 'a' });
+  await t.deploy((run) => run.waitFor('e'));
+  await t.flow.send('a', 'e', 1);
+  await t.deploy(otherWork);
+  expect(await t.flow.get('a')).toBeUndefined();
+});
