@@ -16,7 +16,7 @@ import {
   rejectDuplicates,
 } from './queue/push.ts';
 import { splitEvents } from './queue/send-or-start.ts';
-import { rejectRecordKey } from './record-keys.ts';
+import { eventCopyPrefix, rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
 import { appendMessage, authorizeTopic, messageShape } from './topic.ts';
 import { native, requireBlobs, type View } from './view.ts';
@@ -77,6 +77,8 @@ export function applyChanges(
 
   const ttls = changes.ttls && new Map(changes.ttls);
   for (let at = 0; at < puts.length; at++) {
+    // The sender did not know yet that the store keeps the event itself.
+    if (split?.sends.size && puts[at]!.startsWith(eventCopyPrefix)) continue;
     const ownMs = ttls?.get(puts[at]!);
     const first = at === 0 ? { ttlMs, keepMs } : undefined;
     view.put(puts[at]!, blobs[at]!, ownMs === undefined ? first : { ttlMs: ownMs });

@@ -7,6 +7,8 @@ export const limitPrefix = 'quorate/limit/';
 export const queuePrefix = 'quorate/queue/';
 /** Unlike the prefixes above, locks stay ordinary keys, except in `native/fast-locks.ts`. */
 export const lockPrefix = 'quorate/lock/';
+/** Ordinary keys too: see `store/keys/event-copies.ts`. */
+export const eventCopyPrefix = 'quorate/unhandled/';
 
 /** In key order. */
 export const recordPrefixes: readonly string[] = [counterPrefix, limitPrefix, queuePrefix];

@@ -15,6 +15,7 @@ import { connectOperator, type Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
+import { all } from '../store/support/virtual-cluster.ts';
 import { latestRelease, releasedCheckout } from './released.ts';
 import { StoreLoad } from './store-load.ts';
 import { access } from './write-cluster.mjs';
@@ -213,6 +214,37 @@ test('runs and items of the previous release keep their keys through an upgrade,
     seen.push([...keys].sort());
   }
   expect(seen).toEqual(stages.map(() => seen[0]));
+});
+
+test('the copies of send-or-start events replay on the previous release, and outlast a rollback', async (context) => {
+  const { open } = await platform(context);
+  const send = (store: Store, event: string) =>
+    store.transaction((tx) => {
+      tx.push(store.workflow('flow'), null, { id: 'a', ifExists: 'replace-finished' });
+      tx.send(store.workflow('flow'), 'a', 'e', event);
+    });
+  const readOne = (store: Store) => {
+    const flow = store.workflow('flow');
+    void flow.work((_, run) => run.waitFor('e'));
+    return flow.result('a');
+  };
+  const copies = async (store: Store) => {
+    const entries = await all(store.entries({ prefix: 'quorate/unhandled/flow/' }));
+    return entries.map(({ value }) => JSON.parse(value).event).sort();
+  };
+  const [old, upgraded] = [await open('old'), await open('new')];
+  for (const event of ['read', 'dropped']) await send(upgraded, event);
+  expect(await readOne(upgraded)).toBe('read');
+  await until('the deletion of the copy', async () => (await copies(old)).length === 1);
+  await upgraded.workflow('flow').pause();
+  await send(upgraded, 'read by 0.6');
+  await upgraded.close();
+  await old.close();
+  const rolledBack = await open('old');
+  await rolledBack.workflow('flow').resume();
+  expect(await readOne(rolledBack)).toBe('read by 0.6');
+  expect(await copies(rolledBack)).toEqual(['dropped', 'read by 0.6']);
+  expect(await all(rolledBack.entries())).toEqual([]);
 });
 
 test('the deadline survives new replicas and a restore, and then ends the window', async (context) => {

@@ -6,6 +6,7 @@ import { joinBytes } from '../../base/join-bytes.ts';
 import type { NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
+import { eventCopyPrefix } from '../../primitives/record-keys.ts';
 import { type Key, keyBytes, keyText, ownPrefix } from '../key-layout.ts';
 import type { ByteRange } from './changes.ts';
 
@@ -73,6 +74,8 @@ export class Ranges {
   written(key: Key): ByteString {
     const fullKey = this.wireKey(key);
     if (this.#place.own || !fullKey.startsWith(ownPrefix)) return fullKey;
+    // Whoever sends an event again deletes its copy.
+    if (fullKey.startsWith(eventCopyPrefix)) return fullKey;
     throw new QuorateError(
       'reserved-key',
       `cannot write "${toText(fullKey)}": keys under ${ownPrefix} are reserved for the store`,

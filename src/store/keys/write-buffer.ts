@@ -20,10 +20,10 @@ import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
+import { withEventCopies } from './event-copies.ts';
 import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
-import { warnIfUnprotected } from './unprotected-events.ts';
 
 type Encoding = Uint8Array | Promise<Uint8Array>;
 
@@ -211,10 +211,7 @@ export class WriteBuffer {
     const pushes = this.#pushes.map(({ push }) => push);
     const changes: { -readonly [Name in keyof Changes]: Changes[Name] } = { puts, deletes, pushes };
     if (this.#messages.length > 0) changes.messages = this.#messages.map(({ message }) => message);
-    if (this.#events.length > 0) {
-      changes.events = [...this.#events];
-      warnIfUnprotected(this.#core, pushes, changes.events);
-    }
+    if (this.#events.length > 0) changes.events = [...this.#events];
     const ttls = [...this.#ttls];
     // Use a getter, so that support for TTLs is checked when the call is sent. A store's first call
     // is built before the cluster's features are known.
@@ -224,8 +221,10 @@ export class WriteBuffer {
         'ttls',
         getter(() => this.#supported(ttls)),
       );
-    if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
-    return Promise.all(values).then((blobs) => ({ changes, blobs }));
+    const encoded = (blobs: Uint8Array[]): EncodedWrites =>
+      changes.events ? withEventCopies(this.#core, { changes, blobs }) : { changes, blobs };
+    if (values.every((value) => ArrayBuffer.isView(value))) return encoded(values);
+    return Promise.all(values).then(encoded);
   }
 
   clear(): void {

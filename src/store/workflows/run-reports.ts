@@ -4,11 +4,19 @@ import { failedBranchesSizeMax, markReruns } from '../../primitives/queue/branch
 import { type Deadline, deadlinesMax } from '../../primitives/queue/deadlines.ts';
 import { eventsMax } from '../../primitives/queue/journal.ts';
 import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
-import { groupPath, holdsEvent, refOf } from '../../primitives/queue/step-record.ts';
+import {
+  groupPath,
+  holdsEvent,
+  keyOf,
+  refOf,
+  type Step,
+  type StepRef,
+} from '../../primitives/queue/step-record.ts';
 import { completeItem } from '../../primitives/queue/work.ts';
 import { derivedId } from '../items/derived-ids.ts';
 import { hasLevel } from '../items/level.ts';
 import { escaped } from '../key-layout.ts';
+import { deletingCopies, hasCopy } from '../keys/event-copies.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
@@ -29,11 +37,8 @@ export async function complete(
   if (hasPushes(given.changes) && needsBackup(host)) await backUpPush(host);
   if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('release-0.5'))))
     return (await core.executor.run(completeItem, given, {}, blobs)).value;
-  const { value } = await core.executor.run(
-    completeRun,
-    { ...given, ...consumed(runner) },
-    {},
-    blobs,
+  const value = await end(runner, (consumed) =>
+    core.executor.runFor('value', completeRun, { ...given, ...consumed }, {}, blobs),
   );
   if (typeof value === 'boolean') return value;
   core.unconsumedEvents.set(name, (core.unconsumedEvents.get(name) ?? 0) + value.count);
@@ -55,21 +60,33 @@ export async function continueAsNew(
   const { context, claim } = runner.link.host;
   if (needsBackup(runner.link.host)) await backUpPush(runner.link.host);
   const incarnation = derivedId(originOf(runner.link.host, 'continue'));
-  const args = {
-    queue: context.queue,
-    claim,
-    incarnation,
-    changes: writes?.changes,
-    ...consumed(runner),
-  };
-  return (await context.core.executor.run(continueRun, args, {}, [...(writes?.blobs ?? []), body]))
-    .value;
+  const args = { queue: context.queue, claim, incarnation, changes: writes?.changes };
+  const blobs = [...(writes?.blobs ?? []), body];
+  return end(runner, (consumed) =>
+    context.core.executor.runFor('value', continueRun, { ...args, ...consumed }, {}, blobs),
+  );
 }
 
-/** @throws QuorateError `workflow-mismatch` */
-function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'unread'> {
-  if (runner === undefined) return { seen: 0 };
-  const { open, state, records, rules, root } = runner;
+/** Tells the command that ends a run which events it has consumed. @throws QuorateError `workflow-mismatch` */
+function end<Result>(
+  runner: StepRunner | undefined,
+  send: (consumed: Pick<Completion, 'seen' | 'unread'>) => Promise<Result>,
+): Promise<Result> {
+  if (runner === undefined) return send({ seen: 0 });
+  const { root, records, history, link } = runner;
+  const [seen, unread] = [root.last?.order ?? 0, unreadWaits(runner)];
+  const consumed = { seen, unread: unread.length > 0 ? unread.slice(-eventsMax) : undefined };
+  if (![...records.all()].some(hasCopy)) return send(consumed);
+  const unreadKeys = new Set(unread.map(keyOf));
+  const isRead = (wait: Step): boolean =>
+    wait.order! <= seen && history.hasReached(wait) && !unreadKeys.has(keyOf(wait));
+  const { context, claim, details } = link.host;
+  const run = { queue: context.queue, id: claim.id, formerId: details.formerId };
+  return deletingCopies(context.core, run, isRead, () => send(consumed));
+}
+
+function unreadWaits(runner: StepRunner): StepRef[] {
+  const { open, state, records, rules } = runner;
   const inRaces = open
     .all()
     .flatMap((call) => call.unread?.(state.leaving) ?? [])
@@ -78,8 +95,7 @@ function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'un
       return step !== undefined && holdsEvent(step) ? refOf(step) : [];
     });
   const late = checkUnreachedWaits(runner).map(refOf);
-  const unread = [...late, ...rules.unread(), ...inRaces].slice(-eventsMax);
-  return { seen: root.last?.order ?? 0, unread: unread.length > 0 ? unread : undefined };
+  return [...late, ...rules.unread(), ...inRaces];
 }
 
 /** Whether the error is a step's recorded failure. The step has no attempt left, so a rerun would replay it. */

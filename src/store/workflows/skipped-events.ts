@@ -12,6 +12,7 @@ import {
   type Step,
 } from '../../primitives/queue/step-record.ts';
 import { escaped } from '../key-layout.ts';
+import { hasCopy } from '../keys/event-copies.ts';
 import type { StepRunner } from './step-runner.ts';
 
 const holdsKeptEvent = (step: Step): boolean => holdsEvent(step) && step.kept !== undefined;
@@ -44,7 +45,8 @@ export function checkUnreachedWaits(runner: StepRunner): Step[] {
 /** Of the waits that a late branch has not replayed, those with an event of send-or-start that none of `records` has followed. */
 export function unfollowedEvents(waits: readonly Step[], records: readonly Step[]): Step[] {
   const actedUpTo = new Map<string, number>();
-  return waits.filter(holdsKeptEvent).filter(({ branch = '', order }) => {
+  const withEvents = waits.filter((wait) => holdsKeptEvent(wait) || hasCopy(wait));
+  return withEvents.filter(({ branch = '', order }) => {
     if (!actedUpTo.has(branch)) actedUpTo.set(branch, lastOrder(stepsInLine(records, branch)));
     return order! > actedUpTo.get(branch)!;
   });

@@ -10,6 +10,7 @@ import { after } from '../../../ports/sleep.ts';
 import { type Deadline, deadlinesMax } from '../../../primitives/queue/deadlines.ts';
 import { keyOf, type Step, type StepRef } from '../../../primitives/queue/step-record.ts';
 import { isPermanent } from '../../items/item-run.ts';
+import { hasCopy } from '../../keys/event-copies.ts';
 import type { Branch, Call } from '../branch.ts';
 import type { OpenCalls } from '../open-calls.ts';
 import type { PromiseRules } from '../promise-rules.ts';
@@ -143,7 +144,7 @@ export class TrackedRules implements PromiseRules {
       if (step?.result === undefined) return [];
       const isLoser = !wait.hasReader && hasLostRace(wait);
       // Since its release, a wait has consumed the event of a plain `send()` even if nothing awaits it.
-      const isIgnored = step.kept !== undefined && isUnused(wait);
+      const isIgnored = (step.kept !== undefined || hasCopy(step)) && isUnused(wait);
       return isLoser || isIgnored ? wait.ref : [];
     });
   }
