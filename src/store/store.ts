@@ -28,7 +28,7 @@ import { Flushes } from './flush.ts';
 import { healthOf, type StoreHealth } from './health.ts';
 import type { QueueOptions } from './items/options.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
-import { connectsAsUser } from './keys/event-copies.ts';
+import { EventCopier } from './keys/event-copier.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
@@ -114,11 +114,8 @@ export class Store extends Keyspace<string> {
     const { pendingBytesMax, strict } = options;
     checkNumber('pendingBytesMax', pendingBytesMax, { min: 1 });
     const given = { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict };
-    const core = new Core(backend, {
-      ...given,
-      leavesCluster: hasCluster(options),
-      hasRole: connectsAsUser(options),
-    });
+    const core = new Core(backend, { ...given, leavesCluster: hasCluster(options) });
+    core.executor.eventCopier = new EventCopier(core, options);
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
     this.#closed = new Promise((resolve) => {

@@ -20,7 +20,6 @@ import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
-import { withEventCopies } from './event-copies.ts';
 import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
@@ -221,10 +220,8 @@ export class WriteBuffer {
         'ttls',
         getter(() => this.#supported(ttls)),
       );
-    const encoded = (blobs: Uint8Array[]): EncodedWrites =>
-      changes.events ? withEventCopies(this.#core, { changes, blobs }) : { changes, blobs };
-    if (values.every((value) => ArrayBuffer.isView(value))) return encoded(values);
-    return Promise.all(values).then(encoded);
+    if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
+    return Promise.all(values).then((blobs) => ({ changes, blobs }));
   }
 
   clear(): void {

@@ -79,6 +79,7 @@ export class ItemAttempt implements StepHost {
   readonly session: Session;
   readonly scopesBefore = lockScopes.latest;
   aborted = false;
+  payload: Uint8Array | undefined;
   /**
    * The queue's total of cancelled items when this claim was last checked. A change prompts a
    * recheck.
@@ -142,6 +143,7 @@ export class ItemAttempt implements StepHost {
 
   /** Never rejects. It stays pending if the handler suspends. `own-push.ts` looks for its name. */
   async handleQueueItem(body: Uint8Array): Promise<void> {
+    this.payload = body;
     const { queue, format } = this.context;
     const { keptRuns, handler } = this.#owner;
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;

@@ -24,7 +24,6 @@ export interface CoreOptions {
   readonly strict?: boolean | undefined;
   readonly pendingBytesMax?: number | undefined;
   readonly leavesCluster?: boolean;
-  readonly hasRole?: boolean | undefined;
 }
 
 export class Core {
@@ -33,8 +32,6 @@ export class Core {
   readonly isStrict: boolean;
   /** Whether closing hands over a vote or seals a backup. */
   readonly leavesCluster: boolean;
-  /** Whether it connects as a user, whose role may permit only some keys. */
-  readonly hasRole: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly client: RetryingClient;
@@ -78,7 +75,6 @@ export class Core {
     this.#instance = instance;
     this.isStrict = options.strict === true;
     this.leavesCluster = options.leavesCluster === true;
-    this.hasRole = options.hasRole === true;
     this.clock = backend.clock;
     this.logger = backend.logger;
     this.client = new RetryingClient(backend, timeoutMs);

@@ -5,6 +5,7 @@
  */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import type { Changes } from '../../primitives/changes.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
 import { OptimisticExecutor } from '../etcd/optimistic/optimistic-executor.ts';
 import { Batcher } from './batcher.ts';
@@ -21,8 +22,18 @@ import type { SessionKeeper } from './session.ts';
 const noBlobs: readonly Uint8Array[] = [];
 const attemptMsMax = 7_000;
 
+/** A command whose changes have events. `send` runs it with other changes. */
+export interface EventCommand<Value> {
+  readonly changes: Changes;
+  readonly blobs: readonly Uint8Array[];
+  readonly limits: Limits;
+  send(changes: Changes, blobs: readonly Uint8Array[], limits: Limits): Promise<Reply<Value>>;
+}
+
 export class Executor {
   readonly cluster: ClusterMode;
+  /** Takes over such commands from {@link Executor.run}. See `keys/event-copier.ts`. */
+  eventCopier: { run<Value>(command: EventCommand<Value>): Promise<Reply<Value>> } | undefined;
   readonly #client: RetryingClient;
   readonly #pending: PendingCalls;
   readonly #commands: Batcher;
@@ -70,6 +81,20 @@ export class Executor {
     args: NoInfer<Args>,
     limits: Limits = {},
     blobs: readonly Uint8Array[] = noBlobs,
+  ): Promise<Reply<Value>> {
+    const changes = (args as { changes?: Changes } | null)?.changes;
+    if (changes?.events === undefined || this.eventCopier === undefined)
+      return this.#run(rule, args, limits, blobs);
+    const send: EventCommand<Value>['send'] = (changes, blobs, limits) =>
+      this.#run(rule, { ...args, changes }, limits, blobs);
+    return this.eventCopier.run({ changes, blobs, limits, send });
+  }
+
+  #run<Args, Result, Value>(
+    rule: Rule<Args, Result, Value>,
+    args: NoInfer<Args>,
+    limits: Limits,
+    blobs: readonly Uint8Array[],
   ): Promise<Reply<Value>> {
     let receiver!: Receiver<Value>;
     const reply = new Promise<Reply<Value>>((resolve, reject) => {

@@ -28,6 +28,8 @@ const isReplayed = (step: Step): boolean =>
 export class History {
   /** Code without one of this code's patches has made calls, so a mismatch may repeat their work. */
   isBypassed = false;
+  /** The records of earlier executions that this one has reached, as they were then. */
+  readonly replayed: Step[] = [];
   readonly #link: HostLink;
   readonly #records: StepRecords;
   /** By branch, and then by a step's key. A race or map is listed by its path, with its latest step. */
@@ -79,6 +81,7 @@ export class History {
     const entry = ref.kind === 'race' ? groupPath(ref) : key;
     if (ref.kind === 'race') this.#reachedGroups.add(entry);
     const entries = this.isEmpty ? undefined : this.#unreached.get(ref.branch ?? '');
+    if (entries?.has(key)) this.replayed.push(entries.get(key)!);
     if (entries?.delete(entry) && entries.size === 0) this.#unreached.delete(ref.branch ?? '');
   }
 
@@ -129,13 +132,18 @@ export class History {
     }
   }
 
-  /** The latest records of the calls that it has not reached, by the path of their branch. */
-  unreachedByBranch(): [path: string, steps: Step[]][] {
-    return Array.from(this.#unreached, ([path, entries]) => {
+  /** The latest records of the calls that it has not reached. */
+  unreached(): Step[] {
+    return [...this.#unreached].flatMap(([path, entries]) => {
       // The entry of a race or map holds a step of an inner branch.
       const own = [...entries.values()].filter(({ branch = '' }) => branch === path);
-      return [path, own.map((step) => this.#records.get(step)!)];
+      return own.map((step) => this.#records.get(step) ?? step);
     });
+  }
+
+  /** Whether the branch of an unreached call may still be waiting for a lock. */
+  isBehindLock({ branch = '' }: Step): boolean {
+    return this.firstUnreached(branch)?.beside === lockWait;
   }
 
   hasReached(step: Step): boolean {

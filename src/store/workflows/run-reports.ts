@@ -19,8 +19,14 @@ import { escaped } from '../key-layout.ts';
 import { deletingCopies, hasCopy } from '../keys/event-copies.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
+import type { Reply } from '../runtime/calls.ts';
 import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
-import { checkUnreachedWaits } from './skipped-events.ts';
+import {
+  holdsKeptEvent,
+  setAside,
+  sortUnreachedWaits,
+  type UnreachedWaits,
+} from './skipped-events.ts';
 import { originOf, type StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
@@ -38,7 +44,7 @@ export async function complete(
   if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('release-0.5'))))
     return (await core.executor.run(completeItem, given, {}, blobs)).value;
   const value = await end(runner, (consumed) =>
-    core.executor.runFor('value', completeRun, { ...given, ...consumed }, {}, blobs),
+    core.executor.run(completeRun, { ...given, ...consumed }, {}, blobs),
   );
   if (typeof value === 'boolean') return value;
   core.unconsumedEvents.set(name, (core.unconsumedEvents.get(name) ?? 0) + value.count);
@@ -63,30 +69,38 @@ export async function continueAsNew(
   const args = { queue: context.queue, claim, incarnation, changes: writes?.changes };
   const blobs = [...(writes?.blobs ?? []), body];
   return end(runner, (consumed) =>
-    context.core.executor.runFor('value', continueRun, { ...args, ...consumed }, {}, blobs),
+    context.core.executor.run(continueRun, { ...args, ...consumed }, {}, blobs),
   );
 }
 
 /** Tells the command that ends a run which events it has consumed. @throws QuorateError `workflow-mismatch` */
-function end<Result>(
+async function end<Result>(
   runner: StepRunner | undefined,
-  send: (consumed: Pick<Completion, 'seen' | 'unread'>) => Promise<Result>,
+  send: (consumed: Pick<Completion, 'seen' | 'unread'>) => Promise<Reply<Result>>,
 ): Promise<Result> {
-  if (runner === undefined) return send({ seen: 0 });
-  const { root, records, history, link } = runner;
-  const [seen, unread] = [root.last?.order ?? 0, unreadWaits(runner)];
+  if (runner === undefined) return (await send({ seen: 0 })).value;
+  const { records, history, link } = runner;
+  const unreached = sortUnreachedWaits(runner);
+  const { seen, unread } = consumedBy(runner, unreached);
+  for (const wait of unreached.doubtful.filter(holdsKeptEvent)) await setAside(runner, wait);
   const consumed = { seen, unread: unread.length > 0 ? unread.slice(-eventsMax) : undefined };
-  if (![...records.all()].some(hasCopy)) return send(consumed);
+  if (![...records.all()].some(hasCopy)) return (await send(consumed)).value;
   const unreadKeys = new Set(unread.map(keyOf));
+  const readEarlier = new Set(unreached.read.map(keyOf));
   const isRead = (wait: Step): boolean =>
-    wait.order! <= seen && history.hasReached(wait) && !unreadKeys.has(keyOf(wait));
+    history.hasReached(wait)
+      ? wait.order! <= seen && !unreadKeys.has(keyOf(wait))
+      : readEarlier.has(keyOf(wait));
   const { context, claim, details } = link.host;
   const run = { queue: context.queue, id: claim.id, formerId: details.formerId };
-  return deletingCopies(context.core, run, isRead, () => send(consumed));
+  return deletingCopies(context.core, run, isRead, async () => (await send(consumed)).value);
 }
 
-function unreadWaits(runner: StepRunner): StepRef[] {
-  const { open, state, records, rules } = runner;
+function consumedBy(
+  runner: StepRunner,
+  unreached: UnreachedWaits,
+): { seen: number; unread: StepRef[] } {
+  const { open, state, records, rules, root } = runner;
   const inRaces = open
     .all()
     .flatMap((call) => call.unread?.(state.leaving) ?? [])
@@ -94,8 +108,15 @@ function unreadWaits(runner: StepRunner): StepRef[] {
       const step = records.get(key);
       return step !== undefined && holdsEvent(step) ? refOf(step) : [];
     });
-  const late = checkUnreachedWaits(runner).map(refOf);
-  return [...late, ...rules.unread(), ...inRaces];
+  const read = [...unreached.read, ...unreached.doubtful].filter(holdsKeptEvent);
+  const unread = unreached.unread.filter(holdsKeptEvent);
+  const reached = root.last?.order ?? 0;
+  // An earlier execution may have read further than this one, which has missed the other events up to there.
+  const seen = read.reduce((max, { order }) => Math.max(max, order!), reached);
+  const isMissed = (step: Step): boolean =>
+    holdsEvent(step) && step.kept === undefined && step.order! > reached;
+  const missed = seen > reached ? [...records.all()].filter(isMissed) : [];
+  return { seen, unread: [...[...missed, ...unread].map(refOf), ...rules.unread(), ...inRaces] };
 }
 
 /** Whether the error is a step's recorded failure. The step has no attempt left, so a rerun would replay it. */

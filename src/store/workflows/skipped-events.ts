@@ -1,82 +1,86 @@
 /**
- * Decides about the events of send-or-start in waits that an ending execution has not reached. The journal
- * does not show whether a later step got such an event, so passing it on could handle it twice, and
- * counting it as read could lose it. The run fails instead, which keeps the event in its wait.
+ * Decides about the events of send-or-start in waits that an ending execution has not reached, because its
+ * code has changed, has returned early, or is late behind a lock. The steps that followed a wait tell:
+ * - One that succeeded, and that this execution has not reached either, belongs to the code that read the event.
+ * - Any other step of an earlier execution may or may not have handled the event, which is set aside for a person.
+ * - If none followed, the event is unread.
  */
 import { QuorateError } from '../../base/errors.ts';
-import {
-  groupPath,
-  groupsOf,
-  holdsEvent,
-  labelOf,
-  type Step,
-} from '../../primitives/queue/step-record.ts';
-import { escaped } from '../key-layout.ts';
-import { hasCopy } from '../keys/event-copies.ts';
+import { toText } from '../../primitives/byte-string.ts';
+import { write } from '../../primitives/keys.ts';
+import { holdsEvent, labelOf, type Step } from '../../primitives/queue/step-record.ts';
+import { copyKeyOf, encodeCopy, hasCopy } from '../keys/event-copies.ts';
+import { hasCode, isRejection } from '../runtime/failures.ts';
 import type { StepRunner } from './step-runner.ts';
 
-const holdsKeptEvent = (step: Step): boolean => holdsEvent(step) && step.kept !== undefined;
+export const holdsKeptEvent = (step: Step): boolean => holdsEvent(step) && step.kept !== undefined;
+const isFromSendOrStart = (step: Step): boolean => holdsKeptEvent(step) || hasCopy(step);
 const isWithin = (path: string, outer: string): boolean => `${path}/`.startsWith(`${outer}/`);
-/** A step that has no `order` was cut off, and so came last. */
-const lastOrder = (steps: readonly Step[]): number =>
-  steps.reduce((max, { order = Number.POSITIVE_INFINITY }) => Math.max(max, order), 0);
+const hasSucceeded = ({ order, failure }: Step): boolean =>
+  order !== undefined && failure === undefined;
+
+/** The unreached waits that hold such an event. */
+export type UnreachedWaits = Record<'read' | 'doubtful' | 'unread', Step[]>;
+
+export function sortUnreachedWaits({ history }: StepRunner): UnreachedWaits {
+  const sorted: UnreachedWaits = { read: [], doubtful: [], unread: [] };
+  const unreached = history.unreached();
+  const isRead = followedBy(unreached.filter(hasSucceeded));
+  const [isFollowed, isOvertaken] = [followedBy(unreached), followedBy(history.replayed)];
+  for (const wait of unreached.filter(isFromSendOrStart)) {
+    const mayBeUsed = isFollowed(wait) || (isOvertaken(wait) && !history.isBehindLock(wait));
+    if (isRead(wait)) sorted.read.push(wait);
+    else sorted[mayBeUsed ? 'doubtful' : 'unread'].push(wait);
+  }
+  return sorted;
+}
 
 /**
- * Unchanged code also leaves waits unreached, if a branch is stopped while it is late, as behind a lock.
- * @returns those of them that no step of their branch has followed, so that their events are unread
- * @throws QuorateError `workflow-mismatch` if the code has skipped a wait
+ * Stores a copy of a doubtful wait's event, which does not expire.
+ * @throws QuorateError `workflow-mismatch` if the store rejects it, because a failed run keeps the event too
  */
-export function checkUnreachedWaits(runner: StepRunner): Step[] {
-  const { history, records } = runner;
-  return history.unreachedByBranch().flatMap(([path, unreached]) => {
-    const waits = unreached.filter(holdsKeptEvent);
-    if (waits.length === 0) return [];
-    const stopped = stoppedBranchAround(runner, path);
-    if (stopped === undefined) throw skipped(runner, waits[0]!);
-    const inside = [...records.all()].filter(({ branch = '' }) => isWithin(branch, stopped));
-    const steps = stepsInLine(inside, path);
-    const reachedUpTo = lastOrder(steps.filter((step) => history.hasReached(step)));
-    const overtaken = waits.find(({ order }) => order! < reachedUpTo);
-    if (overtaken !== undefined) throw skipped(runner, overtaken);
-    return unfollowedEvents(waits, steps);
-  });
+export async function setAside({ link: { host } }: StepRunner, wait: Step): Promise<void> {
+  const { core, queue, name } = host.context;
+  const id = host.details.formerId ?? host.claim.id;
+  const event = { queue, id, name: wait.name, idempotencyKey: wait.eventKey, value: wait.result! };
+  const key = `${copyKeyOf(event)}-${wait.kept!.origin}`;
+  const copy = encodeCopy({ event, start: host.payload, position: 0 });
+  const skipped = `run "${host.id}" of "${name}" has skipped the recorded wait "${labelOf(wait)}", which holds an event of send-or-start`;
+  try {
+    await core.executor.run(write, { changes: { puts: [key] } }, {}, [copy]);
+  } catch (cause) {
+    if (!isRejection(cause) && !hasCode(cause, 'no-space')) throw cause;
+    const text = `${skipped}, and could not store a copy of it: deploy the code that made the wait and call retry(id), or take the event from get(id).steps`;
+    throw new QuorateError('workflow-mismatch', text, { cause });
+  }
+  core.logger.warn(
+    host.logFields,
+    `${skipped}: unless a later step has handled it, send it again from its copy at ${toText(key)}, and then delete that`,
+  );
 }
 
 /** Of the waits that a late branch has not replayed, those with an event of send-or-start that none of `records` has followed. */
 export function unfollowedEvents(waits: readonly Step[], records: readonly Step[]): Step[] {
-  const actedUpTo = new Map<string, number>();
-  const withEvents = waits.filter((wait) => holdsKeptEvent(wait) || hasCopy(wait));
-  return withEvents.filter(({ branch = '', order }) => {
-    if (!actedUpTo.has(branch)) actedUpTo.set(branch, lastOrder(stepsInLine(records, branch)));
-    return order! > actedUpTo.get(branch)!;
-  });
+  const isFollowed = followedBy(records);
+  return waits.filter((wait) => isFromSendOrStart(wait) && !isFollowed(wait));
 }
 
-/** The steps of a branch, and of those around and inside it. */
-function stepsInLine(records: readonly Step[], path: string): Step[] {
-  return records.filter(
-    ({ kind, branch = '' }) =>
-      kind === 'step' && (isWithin(branch, path) || isWithin(path, branch)),
-  );
+/** Tests whether one of these steps came after a wait: in its branch, or one around or inside that. */
+function followedBy(records: readonly Step[]): (wait: Step) => boolean {
+  const lastOrders = new Map<string, number>();
+  return ({ branch: path = '', order }) => {
+    if (!lastOrders.has(path)) lastOrders.set(path, lastOrderInLine(records, path));
+    return lastOrders.get(path)! > order!;
+  };
 }
 
-/** The outermost branch around `path` that has lost its race, or whose race or map ends with the run. */
-function stoppedBranchAround(runner: StepRunner, path: string): string | undefined {
-  const { history, records, open } = runner;
-  const openGroups = open.all().flatMap(({ ref }) => (ref.kind === 'race' ? groupPath(ref) : []));
-  const races = [...records.all()].filter(({ kind }) => kind === 'race');
-  for (const { path: group } of groupsOf({ branch: path })) {
-    const branch = `${group}/${path.slice(group.length + 1).split('/')[0]}`;
-    const race = races.find((each) => groupPath(each) === group && history.hasReached(each));
-    const hasLost = race?.winner !== undefined && branch !== `${group}/${escaped(race.winner)}`;
-    if (hasLost || openGroups.includes(group)) return branch;
+function lastOrderInLine(records: readonly Step[], path: string): number {
+  let last = 0;
+  // A step that has no `order` was cut off, and so came last.
+  for (const { kind, branch = '', order = Number.POSITIVE_INFINITY } of records) {
+    const isInLine =
+      branch === '' || path === '' || isWithin(branch, path) || isWithin(path, branch);
+    if (kind === 'step' && isInLine) last = Math.max(last, order);
   }
-  return undefined;
-}
-
-function skipped({ link: { host } }: StepRunner, wait: Step): QuorateError {
-  return new QuorateError(
-    'workflow-mismatch',
-    `run "${host.id}" of "${host.context.name}" cannot end, because its code has skipped the recorded wait "${labelOf(wait)}", which holds an event of send-or-start: deploy the code that made the wait and call retry(id), or take the event from get(id).steps`,
-  );
+  return last;
 }

@@ -29,6 +29,8 @@ export interface StepHost {
   /** Whether the worker has used half of its `drainMs`. */
   readonly isDrainEnding: boolean;
   readonly details: GrantDetails;
+  /** The item's encoded value, once its handler has started. */
+  readonly payload: Uint8Array | undefined;
   readonly logFields: Record<string, unknown>;
   /** Fails the attempt, although the handler has not settled. */
   fail(error: unknown): void;

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { compileFunction } from 'node:vm';
 import { transformWithOxc } from 'vite';
 import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
-import { connectsAsUser } from '../../../src/store/keys/event-copies.ts';
 import { bytes, json, PermanentError, type Store, type WorkflowRun } from '../../../src/store.ts';
 import { featuresBefore } from '../../compat/features.ts';
-import { numbers, rig } from '../support/rig.ts';
+import { failing, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 type Handler = (run: WorkflowRun, book: (event: unknown) => Promise<unknown>) => Promise<unknown>;
@@ -25,9 +25,9 @@ const sendAgain: (store: Store, name: string) => Promise<void> = compileFunction
   ['json'],
 )(json);
 
-function setUp(handler?: Handler) {
+function setUp(handler?: Handler, storeOptions = {}) {
   forgetWarnings();
-  const t = rig();
+  const t = rig('native', {}, storeOptions);
   const { features } = t.cluster.memory;
   t.cluster.memory.features = featuresBefore('release-0.7');
   const flow = t.store.workflow('w');
@@ -160,6 +160,19 @@ it('keeps the copy of an event whose wait changed code skips', async () => {
   expect([(await t.flow.get('ü/a'))?.state, await t.copied()]).toEqual(['completed', [1]]);
 });
 
+it('a replay that returns early deletes the copies of the events that a step had followed', async () => {
+  let isOver = false;
+  const t = setUp(async (run, book) => {
+    while (!isOver) await book(await run.waitFor('e'));
+  });
+  await t.send(1);
+  await t.pass(60_000);
+  isOver = true;
+  await t.send(2);
+  await t.pass(100);
+  expect([t.booked, await t.copied()]).toEqual([[1], [2]]);
+});
+
 it("copies the events of a handler's writes, beside its other writes", async () => {
   const t = setUp();
   const [jobs, target] = [t.store.queue('jobs'), t.store.workflow('w', bytes)];
@@ -178,21 +191,102 @@ it("copies the events of a handler's writes, beside its other writes", async () 
   expect(await t.store.get('key')).toBeUndefined();
 });
 
-it('a write that could be rejected for its copies commits without them, and says so', async () => {
-  const t = setUp();
-  await t.flow.size();
-  await t.store.transaction((tx) => {
-    tx.push(t.flow, 'x'.repeat(1_000_000), { id: 'a', ifExists: 'replace-finished' });
-    for (const event of numbers(10)) tx.send(t.flow, 'a', 'e', event);
+it('a write that has no room for its copies makes them first, and deletes those of a run that conflicts', async () => {
+  const t = setUp(once);
+  let runs = 0;
+  await t.store.transaction(async (tx) => {
+    await tx.get('key');
+    if (runs++ === 0) await t.other.put('key', 'changed');
+    tx.push(t.flow, 'x'.repeat(2_000_000), { id: 'a', ifExists: 'replace-finished' });
+    for (const event of numbers(3)) tx.send(t.flow, 'a', 'e', event);
   });
-  Object.assign(t.store.core, { hasRole: true });
-  await t.send(1);
-  expect([(await t.flow.get('a'))?.events?.length, await t.copied()]).toEqual([10, []]);
-  expect(t.cluster.lines.map(({ text }) => /lost, because (.*?)\./.exec(text)?.[1])).toEqual([
-    'a write was too large for copies',
-    'its role may not write copies',
+  await t.pass(2_000);
+  const copies = (await t.copies()).map((each) => [
+    each.event,
+    each.unconfirmed,
+    each.start.length,
   ]);
-  const [user, tls] = [{ name: 'app' }, { certificate: 'pem' }];
-  const options = [{ endpoints: '', user }, { endpoints: '', tls }, { endpoints: '' }, { tls }];
-  expect(options.map(connectsAsUser)).toEqual([true, true, false, false]);
+  expect([runs, t.booked, ...copies]).toEqual([2, [0], [1, true, 2_000_002], [2, true, 2_000_002]]);
 });
+
+it('a copy that has no room for the payload keeps the event', async () => {
+  const t = setUp();
+  await t.store.transaction((tx) => {
+    tx.push(t.flow, '"'.repeat(2_000_000), { id: 'a', ifExists: 'replace-finished' });
+    tx.send(t.flow, 'a', 'e', 1);
+  });
+  expect(await t.copies()).toEqual([
+    { id: 'a', name: 'e', event: 1, position: 0, unconfirmed: true },
+  ]);
+});
+
+it('an event that fills the inbox exactly is accepted and copied, and a further one is neither', async () => {
+  const t = setUp();
+  for (const shorter of [25, 25, 25, 25, 25, 25, 25, 0])
+    await t.send('x'.repeat(2 ** 18 - 'e""'.length - shorter));
+  await rejects(t.send(1), 'step-limit');
+  expect((await t.copies()).length).toBe(8);
+});
+
+it('a write whose copies are denied commits without them, and names the permission', async () => {
+  const t = setUp();
+  t.inject('write', failing('access-denied'));
+  await t.send(1);
+  expect([(await t.flow.get('ü/a'))?.events?.length, await t.copied()]).toEqual([1, []]);
+  expect(t.cluster.lines[0]!.text).toContain('readwrite on the prefix quorate/unhandled/w/');
+  await t.send(2);
+  expect(await t.copied()).toEqual([2]);
+});
+
+it('the copies of ignored events stop at a sixteenth of the quota, until some are deleted', async () => {
+  const t = setUp(once, { quotaBytes: 16 * 100_000 });
+  for (const _ of numbers(30)) await t.send('x'.repeat(10_000));
+  expect((await t.copies()).length).toBeLessThan(13);
+  expect(t.cluster.lines.at(-1)!.text).toContain('have used up their space');
+  await t.pass(2_000);
+  const { length } = await t.copies();
+  await sendAgain(t.store, 'w');
+  expect((await t.copies()).length).toBe(length);
+  for (const { key } of await all(t.store.entries({ prefix: 'quorate/unhandled/' })))
+    await t.store.delete(key);
+  await t.pass(5_000);
+  for (const event of [1, 2]) await t.send(event);
+  expect(await t.copied()).toEqual([2]);
+});
+
+it('a run ends once its journal can be read again', async () => {
+  const t = setUp(once);
+  await t.send(1);
+  await t.pass(100);
+  t.inject('journal', failing('timeout'), 2);
+  await t.pass(30_000);
+  expect([(await t.flow.get('ü/a'))?.state, await t.copied()]).toEqual(['completed', []]);
+});
+
+it.each(numbers(8))(
+  'each acknowledged event is handled once or has a copy (seed %i)',
+  async (seed) => {
+    const random = new SeededRandom(seed);
+    const below = (max: number) => random.below(max);
+    const mode = seed % 4;
+    const t = setUp(async (run, book) => {
+      const take = () => run.waitFor('e', { timeoutMs: 300 }).then((e) => e && book(e));
+      if (mode === 0) await run.race('r', { take, pause: () => run.sleep('pause', 200) });
+      else if (mode === 1) await run.map('m', [0, 1], take);
+      else await take();
+      return mode === 2 ? run.continueAsNew(null) : run.sleep('linger', 200);
+    });
+    const events = numbers(40).map((at) => at + 1);
+    for (const event of events) {
+      t.state.isDown = below(5) === 0;
+      if (below(8) === 0)
+        t.inject(['write', 'run-complete', 'run-continue'][below(3)]!, losingReply);
+      void t.send(event, below(2) ? `k${event}` : undefined);
+      await t.pass(1 + below(200));
+    }
+    await t.pass(5_000);
+    const kept = new Set([...t.booked, ...(await t.copied())]);
+    expect(events.filter((event) => !kept.has(event))).toEqual([]);
+    expect(new Set(t.booked).size).toBe(t.booked.length);
+  },
+);

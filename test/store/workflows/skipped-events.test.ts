@@ -1,7 +1,7 @@
 /** An event of send-or-start is neither lost nor handled twice if a replay does not reach its wait. */
 import { describe, expect, it } from 'vitest';
 import { json, type WorkflowRun } from '../../../src/store.ts';
-import { rig } from '../support/rig.ts';
+import { fail, failing, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 type Code = (run: WorkflowRun) => Promise<unknown>;
@@ -22,7 +22,11 @@ function setUp() {
   }
   const eventsInWaits = async (id: string) =>
     (await flow.get(id))?.steps.flatMap(({ name, result }) => (name === 'e' && result) || []);
-  return { ...t, flow, booked, book, send, deploy, eventsInWaits };
+  const copies = async () =>
+    (await all(t.store.entries({ prefix: 'quorate/unhandled/w/' }))).map(({ value }) =>
+      JSON.parse(value),
+    );
+  return { ...t, flow, booked, book, send, deploy, eventsInWaits, copies };
 }
 
 const otherWork: Code = async (run) => {
@@ -36,16 +40,39 @@ describe.each<[string, (run: WorkflowRun, code: Code) => Promise<unknown>]>([
   ['in a race', (run, code) => run.race('r', { only: () => code(run) })],
 ])('a wait %s', (_, around) => {
   it.each<[string, Code]>([
-    ['runs a step and suspends', otherWork],
     ['renames it', (run) => run.waitFor('renamed', { timeoutMs: 1_000 })],
+    ['runs a step', (run) => run.step('other', () => {})],
     ['returns at once', async () => {}],
-  ])('fails its run if changed code %s, until the old code is back', async (_, changed) => {
+  ])('gives its event back if the code %s', async (_, changed) => {
+    const t = setUp();
+    await t.flow.push(null, { id: 'a' });
+    await t.deploy((run) => around(run, async () => t.book(run, await run.waitFor('e'))));
+    await t.send(1);
+    await t.deploy((run) => around(run, changed));
+    expect(await t.flow.get('a')).toMatchObject({ state: 'completed', events: [{ value: 1 }] });
+  });
+
+  it('sets its event aside if the code runs a step and suspends', async () => {
+    const t = setUp();
+    await t.flow.push('start', { id: 'a' });
+    await t.deploy((run) => around(run, async () => t.book(run, await run.waitFor('e'))));
+    await t.send(1);
+    t.inject('run-complete', failing('timeout'));
+    await t.deploy((run) => around(run, otherWork));
+    expect(await t.flow.get('a')).toBeUndefined();
+    expect(await t.copies()).toEqual([
+      { id: 'a', name: 'e', event: 1, position: 0, start: '"start"' },
+    ]);
+  });
+
+  it('fails its run if that copy is rejected, until the old code is back', async () => {
     const t = setUp();
     const original: Code = (run) => around(run, async () => t.book(run, await run.waitFor('e')));
     await t.flow.push(null, { id: 'a' });
     await t.deploy(original);
     await t.send(1);
-    await t.deploy((run) => around(run, changed));
+    t.inject('write', failing('access-denied'));
+    await t.deploy((run) => around(run, otherWork));
     expect(await t.flow.get('a')).toMatchObject({
       state: 'failed',
       attempts: 1,
@@ -61,7 +88,7 @@ describe.each<[string, (run: WorkflowRun, code: Code) => Promise<unknown>]>([
 it.each<[string, Code]>([
   ['completes', async () => {}],
   ['continues as new', (run) => run.continueAsNew(null)],
-])('changed code that %s passes no handled event to the next run', async (_, changed) => {
+])('code that %s early passes on only the events that no step has followed', async (_, changed) => {
   const t = setUp();
   const loop: Code = async (run) => {
     for (;;) await t.book(run, await run.waitFor('e'));
@@ -71,14 +98,45 @@ it.each<[string, Code]>([
   for (const event of [2, 3]) await t.send(event);
   let calls = 0;
   await t.deploy((run) => (calls++ === 0 ? changed(run) : loop(run)));
-  await t.flow.push(null, { id: 'a', ifExists: 'replace-finished' });
-  await t.deploy(loop);
-  const [moved] = await all(t.flow.list('failed'));
-  expect(t.booked).toEqual([1, 3]);
-  expect(await t.eventsInWaits(moved!.id)).toEqual([1, 2]);
+  expect([t.booked, (await t.flow.counts()).failed]).toEqual([[1, 2, 3], 0]);
 });
 
-it('changed code in a branch that then loses its race fails the run', async () => {
+it('an early return sets aside the event of a step that has failed', async () => {
+  const t = setUp();
+  await t.send(1);
+  await t.deploy(async (run) => {
+    await run.waitFor('e');
+    await run.step('book', fail, { retryMs: 60_000 });
+  });
+  await t.pass(60_000);
+  await t.deploy(async () => {});
+  expect(await t.copies()).toMatchObject([{ event: 1 }]);
+});
+
+it('an async function that is late behind a lock gives back what none of its steps has followed', async () => {
+  const t = setUp();
+  const code: Code = async (run) => {
+    const lane = async () => {
+      await t.store.lock('l', () => run.step('prepare', () => {}));
+      await t.book(run, await run.waitFor('e'));
+      await run.waitFor('e');
+      await run.waitFor('never');
+    };
+    lane().catch(() => {});
+    await run.sleep('pause', 1_000);
+    await run.step('tick', () => {});
+    await run.waitFor('stop');
+  };
+  for (const event of [1, 2]) await t.send(event);
+  await t.deploy(code);
+  await t.flow.send('a', 'stop');
+  const held = t.store.lock('l', () => t.sleep(100));
+  await t.deploy(code);
+  await held;
+  expect([t.booked, (await t.flow.counts()).failed]).toEqual([[1, 2], 0]);
+});
+
+it('changed code in a branch that then loses its race sets its event aside', async () => {
   const t = setUp();
   const racing = (code: Code): Code => {
     return (run) => run.race('r', { work: () => code(run), stop: () => run.waitFor('stop') });
@@ -90,8 +148,7 @@ it('changed code in a branch that then loses its race fails the run', async () =
   await t.deploy(changed);
   await t.flow.send('a', 'stop');
   await t.deploy(changed);
-  expect((await t.flow.get('a'))?.state).toBe('failed');
-  expect(await t.eventsInWaits('a')).toEqual([1]);
+  expect(await t.copies()).toMatchObject([{ event: 1 }]);
 });
 
 it.each<[string, Code]>([

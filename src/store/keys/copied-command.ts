@@ -1,0 +1,131 @@
+/**
+ * Sends a command with the copies of its events. They must not get a write rejected that 0.6 accepts, so after
+ * a rejection, which applies nothing, it tries again within the same timeout: with the copies in earlier
+ * writes, then without the events' tags, and at last without copies.
+ */
+import type { ErrorCode } from '../../base/errors.ts';
+import type { Changes } from '../../primitives/changes.ts';
+import { write } from '../../primitives/keys.ts';
+import type { ItemEvent } from '../../primitives/queue/events.ts';
+import type { Reply } from '../runtime/calls.ts';
+import type { Core } from '../runtime/core.ts';
+import type { Limits } from '../runtime/deadline.ts';
+import type { EventCommand } from '../runtime/executor.ts';
+import { hasCode, mayBeApplied } from '../runtime/failures.ts';
+import { type Copy, copyKeyOf, deleteCopies, encodeCopy } from './event-copies.ts';
+
+type Write = Pick<EventCommand<unknown>, 'changes' | 'blobs'>;
+
+const keptMs = 30 * 86_400_000;
+const tooLarge: ErrorCode[] = ['request-too-large', 'message-too-large'];
+
+const isRejected = (error: unknown, ...codes: ErrorCode[]): boolean =>
+  !mayBeApplied(error) && codes.some((code) => hasCode(error, code));
+
+export class CopiedCommand<Value> {
+  /** The copies have needed writes of their own. */
+  #hasSplit = false;
+  readonly #core: Core;
+  readonly #command: EventCommand<Value>;
+  readonly #copies: readonly Copy[];
+  readonly #endsMs: number;
+
+  constructor(core: Core, command: EventCommand<Value>, copies: readonly Copy[]) {
+    this.#core = core;
+    this.#command = command;
+    this.#copies = copies;
+    this.#endsMs = core.clock.monotonicMs() + (command.limits.timeoutMs ?? core.client.timeoutMs);
+  }
+
+  get #limits(): Limits {
+    const timeoutMs = this.#endsMs - this.#core.clock.monotonicMs();
+    return { signal: this.#command.limits.signal, timeoutMs };
+  }
+
+  /** Resolves to the reply, and to the rejection of the copies if it had to do without them. */
+  async send(): Promise<{ readonly reply: Reply<Value>; readonly rejection?: unknown }> {
+    try {
+      return { reply: await this.#sendTagged() };
+    } catch (error) {
+      // A copy in a write of its own cannot use the margin of a full store.
+      const isFull = this.#hasSplit && isRejected(error, 'no-space');
+      if (!isFull && !isRejected(error, 'access-denied', ...tooLarge)) throw error;
+      return { reply: await this.#send(this.#command), rejection: error };
+    }
+  }
+
+  #send({ changes, blobs }: Write): Promise<Reply<Value>> {
+    return this.#command.send(changes, blobs, this.#limits);
+  }
+
+  async #sendTagged(): Promise<Reply<Value>> {
+    const untagged = this.#command.changes.events!;
+    const events = [...untagged];
+    for (const { event, position } of this.#copies) events[position] = event;
+    try {
+      return await this.#sendCopied(events);
+    } catch (error) {
+      if (!isRejected(error, 'step-limit', ...tooLarge)) throw error;
+      // No worker deletes the copy of an event without a tag.
+      return this.#sendCopied(untagged);
+    }
+  }
+
+  async #sendCopied(events: readonly ItemEvent[]): Promise<Reply<Value>> {
+    const { changes, blobs } = this.#command;
+    const keys = new Set(this.#copies.map(({ event }) => copyKeyOf(event)));
+    // A write that sends an event again deletes its old copy, which may have the key of the new one.
+    const deletes = changes.deletes?.filter((key) => !keys.has(key));
+    const given = { changes: { ...changes, deletes, events }, blobs };
+    try {
+      return await this.#send(adding(this.#copies, given));
+    } catch (error) {
+      if (!isRejected(error, ...tooLarge)) throw error;
+      return this.#sendAfterCopies(given);
+    }
+  }
+
+  async #sendAfterCopies(given: Write): Promise<Reply<Value>> {
+    this.#hasSplit = true;
+    const written: ItemEvent[] = [];
+    let mayBeSent = false;
+    try {
+      for (const copy of this.#copies) {
+        await this.#writeAlone({ ...copy, unconfirmed: true });
+        written.push(copy.event);
+      }
+      const reply = await this.#send(given).catch((error: unknown) => {
+        mayBeSent = mayBeApplied(error);
+        throw error;
+      });
+      mayBeSent = reply.value !== false;
+      return reply;
+    } finally {
+      // An event with an idempotency key shares its copy with an earlier send of it, which may be lost.
+      const own = written.filter(({ idempotencyKey }) => idempotencyKey === undefined);
+      if (!mayBeSent) void deleteCopies(this.#core, own);
+    }
+  }
+
+  async #writeAlone(copy: Copy): Promise<void> {
+    const { changes, blobs } = adding([copy], { changes: {}, blobs: [] });
+    try {
+      // As a transaction's commit, it is not rejected for the bytes that are pending.
+      await this.#core.executor.run(write, { changes, unchanged: [] }, this.#limits, blobs);
+    } catch (error) {
+      if (copy.start === undefined || !isRejected(error, ...tooLarge)) throw error;
+      await this.#writeAlone({ ...copy, start: undefined });
+    }
+  }
+}
+
+function adding(copies: readonly Copy[], { changes, blobs }: Write): Write {
+  const { puts = [], ttls = [] } = changes;
+  const values = new Map(copies.map((copy) => [copyKeyOf(copy.event), encodeCopy(copy)]));
+  const keys = [...values.keys()];
+  const ownTtls: Changes['ttls'] = keys.map((key) => [key, keptMs]);
+  return {
+    changes: { ...changes, puts: [...puts, ...keys], ttls: [...ttls, ...ownTtls] },
+    blobs: [...blobs.slice(0, puts.length), ...values.values(), ...blobs.slice(puts.length)],
+  };
+}
