@@ -36,6 +36,8 @@ export interface Snapshot extends SnapshotName, Manifest {
 }
 
 const partBytes = 4 * 2 ** 20;
+/** A part is encoded in its own buffer, because a copy would stay in memory until a full collection. */
+const bufferBytes = partBytes + 4 * 2 ** 10;
 const uploadsAtOnce = 3;
 
 /** Names the upload of a new snapshot, whose state is captured after segment `head` was written. */
@@ -52,12 +54,12 @@ export async function uploadParts(
 ): Promise<Pick<Manifest, 'parts' | 'sizeBytes'>> {
   const { objects, end } = parent.scope();
   const pending: Promise<void>[] = [];
-  let buffer = new Uint8Array(partBytes);
+  let buffer = new Uint8Array(bufferBytes);
   let length = 0;
   let parts = 0;
   let sizeBytes = 0;
   const send = (): void => {
-    const sending = objects.put(partKey(upload, parts++), buffer.subarray(0, length));
+    const sending = objects.put(partKey(upload, parts++), buffer.subarray(0, length), buffer);
     // Suppress an unhandled rejection: the promise is awaited later, unless an earlier part fails.
     sending.catch(() => {});
     pending.push(sending);
@@ -70,7 +72,7 @@ export async function uploadParts(
         if (length === partBytes) {
           send();
           if (pending.length >= uploadsAtOnce) await pending.shift();
-          buffer = new Uint8Array(partBytes);
+          buffer = new Uint8Array(bufferBytes);
           length = 0;
         }
         const piece = bytes.subarray(at, at + partBytes - length);

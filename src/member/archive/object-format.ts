@@ -12,7 +12,6 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32, writeUint32 } from '../../base/fixed-numbers.ts';
 import { hexOf } from '../../base/hex.ts';
-import { joinBytes } from '../../base/join-bytes.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import { aesGcmNonceBytes } from '../../ports/crypto.ts';
 import { settled } from '../../ports/settled.ts';
@@ -67,10 +66,12 @@ export async function currentKeyId(archive: Archive): Promise<string> {
   return text === undefined ? '' : (await masterKey(archive, text)).id;
 }
 
+/** @param into memory to overwrite with the object if that fits. It may hold the content. */
 export async function encodeObject(
   archive: Archive,
   key: string,
   content: Uint8Array,
+  into?: Uint8Array,
 ): Promise<Uint8Array> {
   const { crypto } = archive.ports;
   const [text] = archive.keys;
@@ -88,8 +89,13 @@ export async function encodeObject(
           { key: crypto.hmacSha256(master.bytes, utf8(key)), nonce, associatedData: head },
           content,
         );
-  const bytes = joinBytes([head, body, new Uint8Array(checksumBytes)]);
-  const end = bytes.length - checksumBytes;
+  const end = head.length + body.length;
+  const length = end + checksumBytes;
+  const fits = into !== undefined && length <= into.length;
+  const bytes = fits ? into.subarray(0, length) : new Uint8Array(length);
+  // The body moves first, because the head may overwrite its old place.
+  bytes.set(body, head.length);
+  bytes.set(head);
   writeUint32(bytes, end, xxhash32Of(bytes.subarray(0, end)));
   return bytes;
 }

@@ -80,9 +80,28 @@ cases<[number, number[]]>(
   },
 );
 
+cases<[keys: string[]]>(
+  'an object is encoded in the memory of its content, %s',
+  { unencrypted: [[]], encrypted: [['a key']] },
+  async (rig, keys) => {
+    const archive = { ...rig.archive(), keys };
+    const put = vi.spyOn(archive.bucket, 'put');
+    const objects = new Objects(archive);
+    const content = Uint8Array.from({ length: 200 }, (_, at) => at);
+    for (const spareBytes of [100, 1]) {
+      const memory = new Uint8Array(content.length + spareBytes);
+      memory.set(content);
+      await objects.put('k', memory.subarray(0, content.length), memory);
+      expect(put.mock.lastCall![1].buffer === memory.buffer).toBe(spareBytes === 100);
+      expect(await objects.read('k', (opened) => [...opened.content])).toEqual([...content]);
+    }
+  },
+);
+
 test('a stream is cut into parts of 4 MiB, of which three are in flight', async (rig) => {
   const parts: [key: string, mebibytes: number, atMs: number][] = [];
-  vi.spyOn(Objects.prototype, 'put').mockImplementation((key, { length }) => {
+  vi.spyOn(Objects.prototype, 'put').mockImplementation((key, { length, buffer }, into) => {
+    expect(into?.buffer).toBe(buffer);
     parts.push([key, length / 2 ** 20, rig.elapsedMs]);
     return rig.pass(10);
   });

@@ -85,9 +85,10 @@ export class Objects {
     return parsed(path, () => decode(opened));
   }
 
-  async put(key: string, content: Uint8Array): Promise<void> {
+  /** @param into as in {@link encodeObject}. The bucket may keep it, so it cannot be reused. */
+  async put(key: string, content: Uint8Array, into?: Uint8Array): Promise<void> {
     const path = this.#root + key;
-    const bytes = await encodeObject(this.archive, path, content);
+    const bytes = await encodeObject(this.archive, path, content, into);
     await this.#upload(path, bytes, (options) => this.archive.bucket.put(path, bytes, options));
   }
 
