@@ -1,7 +1,9 @@
 /**
- * Sends a command with the copies of its events. They must not get a write rejected that 0.6 accepts, so after
- * a rejection, which applies nothing, it tries again within the same timeout: with the copies in earlier
- * writes, then without the events' tags, and at last without copies.
+ * Sends a command with the copies of its events. They must not get a write rejected that 0.6 accepts.
+ * A rejection applies nothing, so it tries again within the same timeout:
+ * 1. If the request is too large, it writes each copy first, on its own.
+ * 2. If the request or the inbox has no room for the events' tags, it leaves those out.
+ * 3. If that fails too, or the user may not write copies, it sends the command as it was given.
  */
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Changes } from '../../primitives/changes.ts';
@@ -9,7 +11,6 @@ import { write } from '../../primitives/keys.ts';
 import type { ItemEvent } from '../../primitives/queue/events.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
 import type { EventCommand } from '../runtime/executor.ts';
 import { hasCode, mayBeApplied } from '../runtime/failures.ts';
 import { type Copy, copyKeyOf, deleteCopies, encodeCopy } from './event-copies.ts';
@@ -28,18 +29,11 @@ export class CopiedCommand<Value> {
   readonly #core: Core;
   readonly #command: EventCommand<Value>;
   readonly #copies: readonly Copy[];
-  readonly #endsMs: number;
 
   constructor(core: Core, command: EventCommand<Value>, copies: readonly Copy[]) {
     this.#core = core;
     this.#command = command;
     this.#copies = copies;
-    this.#endsMs = core.clock.monotonicMs() + (command.limits.timeoutMs ?? core.client.timeoutMs);
-  }
-
-  get #limits(): Limits {
-    const timeoutMs = this.#endsMs - this.#core.clock.monotonicMs();
-    return { signal: this.#command.limits.signal, timeoutMs };
   }
 
   /** Resolves to the reply, and to the rejection of the copies if it had to do without them. */
@@ -55,7 +49,7 @@ export class CopiedCommand<Value> {
   }
 
   #send({ changes, blobs }: Write): Promise<Reply<Value>> {
-    return this.#command.send(changes, blobs, this.#limits);
+    return this.#command.send(changes, blobs);
   }
 
   async #sendTagged(): Promise<Reply<Value>> {
@@ -78,7 +72,7 @@ export class CopiedCommand<Value> {
     const deletes = changes.deletes?.filter((key) => !keys.has(key));
     const given = { changes: { ...changes, deletes, events }, blobs };
     try {
-      return await this.#send(adding(this.#copies, given));
+      return await this.#send(withCopies(this.#copies, given));
     } catch (error) {
       if (!isRejected(error, ...tooLarge)) throw error;
       return this.#sendAfterCopies(given);
@@ -88,6 +82,7 @@ export class CopiedCommand<Value> {
   async #sendAfterCopies(given: Write): Promise<Reply<Value>> {
     this.#hasSplit = true;
     const written: ItemEvent[] = [];
+    // Only a rejection, or a reply that a condition has failed, shows that the events were not sent.
     let mayBeSent = false;
     try {
       for (const copy of this.#copies) {
@@ -108,10 +103,15 @@ export class CopiedCommand<Value> {
   }
 
   async #writeAlone(copy: Copy): Promise<void> {
-    const { changes, blobs } = adding([copy], { changes: {}, blobs: [] });
+    const { changes, blobs } = withCopies([copy], { changes: {}, blobs: [] });
     try {
       // As a transaction's commit, it is not rejected for the bytes that are pending.
-      await this.#core.executor.run(write, { changes, unchanged: [] }, this.#limits, blobs);
+      await this.#core.executor.run(
+        write,
+        { changes, unchanged: [] },
+        this.#command.limits(),
+        blobs,
+      );
     } catch (error) {
       if (copy.start === undefined || !isRejected(error, ...tooLarge)) throw error;
       await this.#writeAlone({ ...copy, start: undefined });
@@ -119,7 +119,7 @@ export class CopiedCommand<Value> {
   }
 }
 
-function adding(copies: readonly Copy[], { changes, blobs }: Write): Write {
+function withCopies(copies: readonly Copy[], { changes, blobs }: Write): Write {
   const { puts = [], ttls = [] } = changes;
   const values = new Map(copies.map((copy) => [copyKeyOf(copy.event), encodeCopy(copy)]));
   const keys = [...values.keys()];

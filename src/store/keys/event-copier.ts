@@ -10,13 +10,11 @@ import type { EventCommand } from '../runtime/executor.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { CopiedCommand } from './copied-command.ts';
 import { CopyBudget } from './copy-budget.ts';
-import { type Copy, tagged } from './event-copies.ts';
+import { type Copy, prefixOf, tagged } from './event-copies.ts';
 
 const defaultQuotaBytes = 2 * 2 ** 30;
 /** Of the quota, for each workflow. */
 const budgetShare = 1 / 16;
-
-const prefixOf = (queue: ByteString): ByteString => `${eventCopyPrefix}${queue}/`;
 
 export class EventCopier {
   readonly #core: Core;
@@ -31,10 +29,11 @@ export class EventCopier {
   }
 
   async run<Value>(command: EventCommand<Value>): Promise<Reply<Value>> {
-    const { changes, blobs, limits } = command;
     const core = this.#core;
-    const copies = hasFeature(core, 'release-0.7') ? [] : this.#copiesFor(command);
-    if (copies.length === 0) return command.send(changes, blobs, limits);
+    // Other backends reject every event.
+    const needsCopies = core.executor.cluster.isNative && !hasFeature(core, 'release-0.7');
+    const copies = needsCopies ? this.#copiesFor(command) : [];
+    if (copies.length === 0) return command.send(command.changes, command.blobs);
     const { queue } = copies[0]!.event;
     const prefix = toText(prefixOf(queue));
     const { reply, rejection } = await new CopiedCommand(core, command, copies).send();
@@ -50,6 +49,7 @@ export class EventCopier {
 
   #copiesFor({ changes, blobs }: EventCommand<unknown>): Copy[] {
     const { puts = [], deletes = [], pushes = [], events = [] } = changes;
+    // A write that sends an event again frees the space of its old copy.
     const replacesCopy = deletes.some((key) => key.startsWith(eventCopyPrefix));
     const starts = new Map<string, Uint8Array>();
     // The first push of an id starts its run.
@@ -81,7 +81,7 @@ export class EventCopier {
   }
 
   #warn(queue: ByteString, fate: string): void {
-    // A store learns the cluster's release with its first response.
+    // The window may have ended since the previous check.
     if (this.#core.executor.cluster.has('release-0.7')) return;
     warnOnce(
       `the send-or-start events of "${toText(queue)}" still end with their run, if it fails or does not read them; ${fate}. To pass them on, ${levelRemedy}`,

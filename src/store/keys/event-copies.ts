@@ -46,10 +46,12 @@ export function tagged({ client }: Core, event: ItemEvent): ItemEvent {
 export const hasCopy = (wait: Step): boolean =>
   holdsEvent(wait) && wait.kept === undefined && wait.result!.endsWith(' ');
 
+export const prefixOf = (queue: ByteString): ByteString => `${eventCopyPrefix}${queue}/`;
+
 export function copyKeyOf({ queue, id, name, idempotencyKey, value }: ItemEvent): ByteString {
   const hash = idHash.sha256Hex?.(stringifyJson([id, name, idempotencyKey ?? null, value]));
   assert(hash !== undefined, 'the entry point provides the hash');
-  return `${eventCopyPrefix}${queue}/${hash.slice(0, 32)}`;
+  return prefixOf(queue) + hash.slice(0, 32);
 }
 
 export function encodeCopy({ event, start, ...rest }: Copy): Uint8Array {

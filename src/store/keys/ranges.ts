@@ -45,6 +45,10 @@ export const ownKeys: { readonly prefix: Uint8Array; holds(key: Uint8Array): boo
 /** A single zero byte as the end of a range means no upper bound. */
 const noEnd = Uint8Array.of(0);
 
+const copiesEnd = prefixEnd(keyBytes(eventCopyPrefix))!;
+const endsWithinCopies = ({ rangeEnd }: ByteRange): boolean =>
+  compareBytes(rangeEnd, noEnd) !== 0 && compareBytes(rangeEnd, copiesEnd) <= 0;
+
 const printableAscii = /^[ -~]+$/;
 
 export class Ranges {
@@ -113,10 +117,11 @@ export class Ranges {
     return this.#place.own || !ownKeys.holds(key) || ownKeys.holds(range.key);
   }
 
-  /** The writable parts of a range: everything except the store's internal keys. */
+  /** The writable parts of a range: everything except the store's internal keys, unless it names only copies of events. */
   writtenParts(range: KeyRange): readonly ByteRange[] {
     const all = this.range(range);
-    if (this.#place.own) return [all];
+    const hasOnlyCopies = latin1(all.key).startsWith(eventCopyPrefix) && endsWithinCopies(all);
+    if (this.#place.own || hasOnlyCopies) return [all];
     const { prefix } = ownKeys;
     const behind = prefixEnd(prefix)!;
     const isEndless = compareBytes(all.rangeEnd, noEnd) === 0;

@@ -20,15 +20,20 @@ import type { RetryingClient } from './retrying-client.ts';
 import type { SessionKeeper } from './session.ts';
 
 const noBlobs: readonly Uint8Array[] = [];
+const noReply: Reply<null> = { value: null, revision: 0, blobs: noBlobs, nowMs: 0 };
 const attemptMsMax = 7_000;
 
 /** A command whose changes have events. `send` runs it with other changes. */
 export interface EventCommand<Value> {
   readonly changes: Changes;
   readonly blobs: readonly Uint8Array[];
-  readonly limits: Limits;
-  send(changes: Changes, blobs: readonly Uint8Array[], limits: Limits): Promise<Reply<Value>>;
+  /** What is left of the caller's limits. */
+  limits(): Limits;
+  send(changes: Changes, blobs: readonly Uint8Array[]): Promise<Reply<Value>>;
 }
+
+/** Holds a command's place among the early calls. It resolves, without being sent, when its turn comes. */
+class Placeholder extends StoreCall {}
 
 export class Executor {
   readonly cluster: ClusterMode;
@@ -83,11 +88,21 @@ export class Executor {
     blobs: readonly Uint8Array[] = noBlobs,
   ): Promise<Reply<Value>> {
     const changes = (args as { changes?: Changes } | null)?.changes;
-    if (changes?.events === undefined || this.eventCopier === undefined)
+    const { eventCopier, cluster } = this;
+    if (changes?.events === undefined || eventCopier === undefined || cluster.has('release-0.7'))
       return this.#run(rule, args, limits, blobs);
-    const send: EventCommand<Value>['send'] = (changes, blobs, limits) =>
-      this.#run(rule, { ...args, changes }, limits, blobs);
-    return this.eventCopier.run({ changes, blobs, limits, send });
+    // Only the cluster's first response tells whether the events need copies.
+    return new Promise((resolve, reject) => {
+      const left = (): Limits => ({
+        signal: limits.signal,
+        timeoutMs: turn.deadlineMs - this.#client.clock.monotonicMs(),
+      });
+      const send: EventCommand<Value>['send'] = (changes, blobs) =>
+        this.#run(rule, { ...args, changes }, left(), blobs);
+      const start = () => resolve(eventCopier.run({ changes, blobs, limits: left, send }));
+      const turn = new Placeholder(rule as AnyRule, args, blobs, { resolve: start, reject });
+      if (this.#pending.track(turn, limits)) this.#route(turn);
+    });
   }
 
   #run<Args, Result, Value>(
@@ -151,7 +166,8 @@ export class Executor {
     if (mode === undefined || this.#isConnecting) {
       this.#early.push(call);
       if (!this.#isConnecting) void this.#connect();
-    } else if (mode !== 'native') this.#optimistic.add(call);
+    } else if (call instanceof Placeholder) call.resolve(noReply);
+    else if (mode !== 'native') this.#optimistic.add(call);
     else if (call.rule.query) this.#queries.add(call);
     else {
       this.#onCommand(call);

@@ -5,7 +5,15 @@ import { transformWithOxc } from 'vite';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
-import { bytes, json, PermanentError, type Store, type WorkflowRun } from '../../../src/store.ts';
+import {
+  bytes,
+  json,
+  machine,
+  PermanentError,
+  type Store,
+  type WorkflowRun,
+  type Writes,
+} from '../../../src/store.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { failing, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
@@ -189,6 +197,107 @@ it("copies the events of a handler's writes, beside its other writes", async () 
   ]);
   await t.pass(2_000);
   expect(await t.store.get('key')).toBeUndefined();
+});
+
+type Pair = (writes: Writes<string>) => void;
+
+it.each<[string, (store: Store, pair: Pair) => unknown]>([
+  ['once', (store, pair) => store.once('o', ({ writes }) => pair(writes))],
+  ['a schedule', (store, pair) => store.schedule('s', '1 0 0 * * *', ({ writes }) => pair(writes))],
+  [
+    'a step',
+    (store, pair) => {
+      const sender = store.workflow('sender');
+      void sender.work((_, run) => run.step('send', ({ writes }) => pair(writes)));
+      return sender.push(null);
+    },
+  ],
+  [
+    'a machine',
+    async (store, pair) => {
+      const commands = {
+        send: (_: object, _input: undefined, { writes }: { writes: Writes<string> }) =>
+          pair(writes),
+      };
+      await (await store.machine('m', machine({ state: {}, commands }))).commands.send();
+    },
+  ],
+])('copies the events that %s writes', async (_, write) => {
+  const t = setUp();
+  await write(t.store, (writes) => {
+    writes.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+    writes.send(t.flow, 'a', 'e', 1);
+  });
+  await t.pass(2_000);
+  expect([(await t.flow.get('a'))?.events?.length, await t.copied()]).toEqual([1, [1]]);
+});
+
+it('in a full store, a completion makes its copies and a run deletes them', async () => {
+  const t = setUp(once);
+  await t.store.once('o', ({ writes }) => {
+    t.cluster.setFull(true);
+    writes.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+    for (const event of [1, 2]) writes.send(t.flow, 'a', 'e', event);
+  });
+  await rejects(t.send(3), 'no-space');
+  await t.pass(2_000);
+  expect([t.booked, await t.copied()]).toEqual([[1], [2]]);
+});
+
+it.each([1, 4_000_000])(
+  "once release 0.7 is active, a store's first call of %i bytes is sent as it is, and in its turn",
+  async (size) => {
+    const t = rig();
+    const flow = t.store.workflow('w');
+    let later: Promise<unknown> | undefined;
+    t.inject('status', (send) => {
+      later = flow.send('a', 'e', 2);
+      return send();
+    });
+    await t.store.transaction((tx) => {
+      tx.push(flow, 'x'.repeat(size), { id: 'a', ifExists: 'replace-finished' });
+      tx.send(flow, 'a', 'e', 1);
+    });
+    await later;
+    expect([t.sent('write'), t.sent('range'), t.logged()]).toEqual([1, 0, []]);
+    expect((await flow.get('a'))?.events).toMatchObject([{ value: 1 }, { value: 2 }]);
+    expect(await all(t.store.entries({ prefix: 'quorate/unhandled/' }))).toEqual([]);
+  },
+);
+
+it('a backend without native commands rejects the events, and is not asked about copies', async () => {
+  const t = rig('optimistic');
+  const flow = t.store.workflow('w');
+  const sending = t.store.transaction((tx) => {
+    tx.push(flow, null, { id: 'a', ifExists: 'replace-finished' });
+    tx.send(flow, 'a', 'e', 1);
+  });
+  await rejects(sending, 'native-store-required', 'plain etcd');
+  expect([t.sent('range'), t.logged()]).toEqual([0, []]);
+});
+
+it('a first call that times out before the cluster responds is never sent', async () => {
+  const t = setUp();
+  t.inject('status', (send) => t.sleep(100).then(send));
+  const sending = t.store.transaction(
+    (tx) => {
+      tx.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+      tx.send(t.flow, 'a', 'e', 1);
+    },
+    { timeoutMs: 1 },
+  );
+  expect((await rejects(t.within(200, sending), 'timeout')).maybeApplied).toBe(false);
+  expect([await t.flow.get('a'), await t.copied()]).toEqual([undefined, []]);
+});
+
+it('deleteAll() deletes copies only if it names nothing else', async () => {
+  const t = setUp();
+  await t.send(1);
+  for (const range of [{ prefix: '' }, { prefix: 'quorate/' }, { from: 'quorate/unhandled/' }])
+    await t.store.deleteAll(range);
+  expect(await t.copied()).toEqual([1]);
+  await t.store.deleteAll({ prefix: 'quorate/unhandled/w/' });
+  expect(await t.copied()).toEqual([]);
 });
 
 it('a write that has no room for its copies makes them first, and deletes those of a run that conflicts', async () => {
