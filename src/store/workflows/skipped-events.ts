@@ -4,35 +4,57 @@
  * - One that succeeded, and that this execution has not reached either, belongs to the code that read the event.
  * - Any other step of an earlier execution may or may not have handled the event, which is set aside for a person.
  * - If none followed, the event is unread.
+ * A race does not wait for a loser's replay. There, any step counts as reading the event, as it does on time.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
 import { holdsEvent, labelOf, type Step } from '../../primitives/queue/step-record.ts';
-import { copyKeyOf, encodeCopy, hasCopy } from '../keys/event-copies.ts';
+import { encodeCopy, hasCopy, prefixOf } from '../keys/event-copies.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
+import { CallOrder } from './call-order.ts';
 import type { StepRunner } from './step-runner.ts';
 
 export const holdsKeptEvent = (step: Step): boolean => holdsEvent(step) && step.kept !== undefined;
 const isFromSendOrStart = (step: Step): boolean => holdsKeptEvent(step) || hasCopy(step);
-const isWithin = (path: string, outer: string): boolean => `${path}/`.startsWith(`${outer}/`);
+const stepsIn = (records: readonly Step[]): Step[] => records.filter(({ kind }) => kind === 'step');
 const hasSucceeded = ({ order, failure }: Step): boolean =>
   order !== undefined && failure === undefined;
 
 /** The unreached waits that hold such an event. */
 export type UnreachedWaits = Record<'read' | 'doubtful' | 'unread', Step[]>;
 
-export function sortUnreachedWaits({ history }: StepRunner): UnreachedWaits {
+export function sortUnreachedWaits({ history, records }: StepRunner): UnreachedWaits {
   const sorted: UnreachedWaits = { read: [], doubtful: [], unread: [] };
   const unreached = history.unreached();
-  const isRead = followedBy(unreached.filter(hasSucceeded));
-  const [isFollowed, isOvertaken] = [followedBy(unreached), followedBy(history.replayed)];
-  for (const wait of unreached.filter(isFromSendOrStart)) {
-    const mayBeUsed = isFollowed(wait) || (isOvertaken(wait) && !history.isBehindLock(wait));
-    if (isRead(wait)) sorted.read.push(wait);
-    else sorted[mayBeUsed ? 'doubtful' : 'unread'].push(wait);
-  }
+  const waits = unreached.filter(isFromSendOrStart);
+  if (waits.length === 0) return sorted;
+  // If this code differs, so may that of the steps after the last wait.
+  const trustedUntilMs = history.hasMismatch ? lastStartMs(waits, unreached) : Infinity;
+  const isTrusted = (step: Step): boolean => hasSucceeded(step) && step.endedMs! <= trustedUntilMs;
+  const order = new CallOrder(records.all());
+  const isHandled = order.followedBy(stepsIn(unreached).filter(isTrusted));
+  const isFollowed = order.followedBy(stepsIn(unreached));
+  const isOvertaken = order.followedBy(stepsIn(history.replayed));
+  const isPassed = order.followedBy(history.replayed);
+  const fateOf = (wait: Step): keyof UnreachedWaits => {
+    const racing = history.racingBranches(wait);
+    const isLateInRace = racing.length > 0 && !isPassed(wait, racing) && !history.hasMismatch;
+    if (isLateInRace) return isFollowed(wait) ? 'read' : 'unread';
+    if (isHandled(wait)) return 'read';
+    const isSkipped = isOvertaken(wait) && !history.isBehindLock(wait);
+    return isFollowed(wait) || isSkipped ? 'doubtful' : 'unread';
+  };
+  for (const wait of waits) sorted[fateOf(wait)].push(wait);
   return sorted;
+}
+
+/** When the run last began to wait for the name of one of these events. */
+function lastStartMs(waits: readonly Step[], records: readonly Step[]): number {
+  const names = new Set(waits.map(({ name }) => name));
+  return records
+    .filter(({ kind, name }) => kind === 'wait' && names.has(name))
+    .reduce((last, { startedMs }) => Math.max(last, startedMs), 0);
 }
 
 /**
@@ -43,7 +65,8 @@ export async function setAside({ link: { host } }: StepRunner, wait: Step): Prom
   const { core, queue, name } = host.context;
   const id = host.details.formerId ?? host.claim.id;
   const event = { queue, id, name: wait.name, idempotencyKey: wait.eventKey, value: wait.result! };
-  const key = `${copyKeyOf(event)}-${wait.kept!.origin}`;
+  // The key is logged, so it has no hash, from which a short secret could be guessed.
+  const key = prefixOf(queue) + wait.kept!.origin;
   const copy = encodeCopy({ event, start: host.payload, position: 0 });
   const skipped = `run "${host.id}" of "${name}" has skipped the recorded wait "${labelOf(wait)}", which holds an event of send-or-start`;
   try {
@@ -61,26 +84,6 @@ export async function setAside({ link: { host } }: StepRunner, wait: Step): Prom
 
 /** Of the waits that a late branch has not replayed, those with an event of send-or-start that none of `records` has followed. */
 export function unfollowedEvents(waits: readonly Step[], records: readonly Step[]): Step[] {
-  const isFollowed = followedBy(records);
+  const isFollowed = new CallOrder(records).followedBy(stepsIn(records));
   return waits.filter((wait) => isFromSendOrStart(wait) && !isFollowed(wait));
-}
-
-/** Tests whether one of these steps came after a wait: in its branch, or one around or inside that. */
-function followedBy(records: readonly Step[]): (wait: Step) => boolean {
-  const lastOrders = new Map<string, number>();
-  return ({ branch: path = '', order }) => {
-    if (!lastOrders.has(path)) lastOrders.set(path, lastOrderInLine(records, path));
-    return lastOrders.get(path)! > order!;
-  };
-}
-
-function lastOrderInLine(records: readonly Step[], path: string): number {
-  let last = 0;
-  // A step that has no `order` was cut off, and so came last.
-  for (const { kind, branch = '', order = Number.POSITIVE_INFINITY } of records) {
-    const isInLine =
-      branch === '' || path === '' || isWithin(branch, path) || isWithin(path, branch);
-    if (kind === 'step' && isInLine) last = Math.max(last, order);
-  }
-  return last;
 }

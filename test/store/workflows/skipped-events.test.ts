@@ -178,6 +178,89 @@ it.each<[string, Code]>([
   },
 );
 
+it.each<[string, Code]>([
+  ['is retrying', (run) => run.step('book', fail, { retryMs: 60_000 })],
+  ['has failed', (run) => run.step('book', fail, { attempts: 1 }).catch(() => {})],
+])('a late loser whose step %s leaves no copy', async (_, book) => {
+  const t = setUp();
+  const racing: Code = async (run) => {
+    const work = async () => {
+      await t.store.lock('l', () => run.step('prepare', () => {}));
+      await run.map('m', [0], () => run.waitFor('e').then(() => book(run)));
+      await run.waitFor('never');
+    };
+    await run.race('r', { work, stop: () => run.sleep('stop', 500) });
+    await run.step('other', () => {});
+    await run.waitFor('end');
+  };
+  await t.send(1);
+  await t.deploy(racing);
+  await t.flow.send('a', 'end');
+  const held = t.store.lock('l', () => t.sleep(100));
+  await t.deploy(racing);
+  await held;
+  expect([await t.flow.get('a'), await t.copies()]).toEqual([undefined, []]);
+});
+
+it('a loser that gets its lock after the race leaves no copy', async () => {
+  const t = setUp();
+  const racing: Code = async (run) => {
+    const work = async () => {
+      await t.store.lock('l', () => run.step('prepare', () => {}));
+      await run.waitFor('e');
+      await run.step('book', fail, { retryMs: 60_000 });
+    };
+    await run.race('r', { work, stop: () => run.sleep('stop', 10_000) });
+    await t.store.lock('l', () => run.step('other', () => {}));
+  };
+  await t.send(1);
+  await t.deploy(racing);
+  await t.pass(10_000);
+  const held = t.store.lock('l', () => t.sleep(100));
+  await t.deploy(racing);
+  await held;
+  expect([await t.flow.get('a'), await t.copies()]).toEqual([undefined, []]);
+});
+
+it("a step that lost an earlier race has not followed a late loser's wait", async () => {
+  const t = setUp();
+  const racing: Code = async (run) => {
+    const work = async () => {
+      await t.store.lock('l', () => run.step('prepare', () => {}));
+      await run.race('inner', {
+        retrying: () => run.step('book', fail, { retryMs: 60_000 }),
+        pause: () => run.sleep('pause', 100),
+      });
+      await run.waitFor('e');
+      await run.waitFor('never');
+    };
+    await run.race('r', { work, stop: () => run.waitFor('stop') });
+    await t.book(run, await run.waitFor('e', { timeoutMs: 100 }));
+  };
+  await t.send(1);
+  await t.deploy(racing);
+  await t.flow.send('a', 'stop');
+  const held = t.store.lock('l', () => t.sleep(100));
+  await t.deploy(racing);
+  await held;
+  expect([t.booked, await t.copies()]).toEqual([[1], []]);
+});
+
+it('a second code change sets aside the event that the first has skipped, and no handled one', async () => {
+  const t = setUp();
+  await t.send(1);
+  await t.deploy(async (run) => {
+    for (;;) await t.book(run, await run.waitFor('e'));
+  });
+  await t.send(2);
+  await t.deploy((run) => run.step('second', () => {}).then(() => run.waitFor('never')));
+  await t.flow.send('a', 'never');
+  await t.deploy((run) => run.step('third', () => {}));
+  expect([t.booked, await t.copies()]).toMatchObject([[1], [{ event: 2 }]]);
+  // A hash of the event would let the log's readers guess it.
+  expect(t.cluster.lines.at(-1)!.text).toMatch(/ quorate\/unhandled\/w\/\d{15}-\w+,/);
+});
+
 it('changed code may skip a wait that holds an event of send()', async () => {
   const t = setUp();
   await t.flow.push(null, { id: 'a' });
