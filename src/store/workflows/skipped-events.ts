@@ -1,7 +1,7 @@
 /**
  * Decides about the events of send-or-start in waits that an ending execution has not reached, because its
  * code has changed, has returned early, or is late behind a lock. The steps that followed a wait tell:
- * - One that succeeded, and that this execution has not reached either, belongs to the code that read the event.
+ * - One that succeeded before the same call waited again belongs to the code that read the event.
  * - Any other step of an earlier execution may or may not have handled the event, which is set aside for a person.
  * - If none followed, the event is unread.
  * A race does not wait for a loser's replay. There, any step counts as reading the event, as it does on time.
@@ -29,11 +29,8 @@ export function sortUnreachedWaits({ history, records }: StepRunner): UnreachedW
   const unreached = history.unreached();
   const waits = unreached.filter(isFromSendOrStart);
   if (waits.length === 0) return sorted;
-  // If this code differs, so may that of the steps after the last wait.
-  const trustedUntilMs = history.hasMismatch ? lastStartMs(waits, unreached) : Infinity;
-  const isTrusted = (step: Step): boolean => hasSucceeded(step) && step.endedMs! <= trustedUntilMs;
   const order = new CallOrder(records.all());
-  const isHandled = order.followedBy(stepsIn(unreached).filter(isTrusted));
+  const handled = handledWaits(unreached, order);
   const isFollowed = order.followedBy(stepsIn(unreached));
   const isOvertaken = order.followedBy(stepsIn(history.replayed));
   const isPassed = order.followedBy(history.replayed);
@@ -41,7 +38,7 @@ export function sortUnreachedWaits({ history, records }: StepRunner): UnreachedW
     const racing = history.racingBranches(wait);
     const isLateInRace = racing.length > 0 && !isPassed(wait, racing) && !history.hasMismatch;
     if (isLateInRace) return isFollowed(wait) ? 'read' : 'unread';
-    if (isHandled(wait)) return 'read';
+    if (handled.has(wait)) return 'read';
     const isSkipped = isOvertaken(wait) && !history.isBehindLock(wait);
     return isFollowed(wait) || isSkipped ? 'doubtful' : 'unread';
   };
@@ -49,12 +46,26 @@ export function sortUnreachedWaits({ history, records }: StepRunner): UnreachedW
   return sorted;
 }
 
-/** When the run last began to wait for the name of one of these events. */
-function lastStartMs(waits: readonly Step[], records: readonly Step[]): number {
-  const names = new Set(waits.map(({ name }) => name));
-  return records
-    .filter(({ kind, name }) => kind === 'wait' && names.has(name))
-    .reduce((last, { startedMs }) => Math.max(last, startedMs), 0);
+/** Steps after a loop's last wait prove nothing, because other code may have skipped the wait and run them. */
+function handledWaits(unreached: readonly Step[], order: CallOrder): Set<Step> {
+  const loops = new Map<string, Step[]>();
+  for (const wait of unreached.filter(({ kind }) => kind === 'wait')) {
+    const place = placeOf(wait);
+    if (!loops.has(place)) loops.set(place, []);
+    loops.get(place)!.push(wait);
+  }
+  const succeeded = stepsIn(unreached).filter(hasSucceeded);
+  const handledIn = (waits: readonly Step[]): Step[] => {
+    const lastMs = waits.reduce((last, { startedMs }) => Math.max(last, startedMs), 0);
+    const isFollowed = order.followedBy(succeeded.filter(({ endedMs }) => endedMs! <= lastMs));
+    return waits.filter((wait) => holdsEvent(wait) && isFollowed(wait));
+  };
+  return new Set([...loops.values()].filter(({ length }) => length > 1).flatMap(handledIn));
+}
+
+/** A call's name and branch without their occurrences, which is the same in each round of a loop. */
+function placeOf({ name, branch = '' }: Step): string {
+  return [...branch.split('/').filter((_, at) => at % 3 !== 1), name].join('/');
 }
 
 /**

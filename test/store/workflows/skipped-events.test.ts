@@ -246,16 +246,26 @@ it("a step that lost an earlier race has not followed a late loser's wait", asyn
   expect([t.booked, await t.copies()]).toEqual([[1], []]);
 });
 
-it('a second code change sets aside the event that the first has skipped, and no handled one', async () => {
+const third: Code = (run) => run.step('third', () => {});
+const waitInRace: Code = (run) => run.race('other', { only: () => run.waitFor('e') });
+
+it.each<[string, Code, Code]>([
+  ['runs a step', (run) => run.waitFor('never'), third],
+  ['returns at once', (run) => run.waitFor('never'), async () => {}],
+  ['follows a wait for the same name elsewhere', waitInRace, third],
+])('a second code change that %s sets aside only the skipped event', async (_, rest, second) => {
   const t = setUp();
   await t.send(1);
   await t.deploy(async (run) => {
     for (;;) await t.book(run, await run.waitFor('e'));
   });
   await t.send(2);
-  await t.deploy((run) => run.step('second', () => {}).then(() => run.waitFor('never')));
-  await t.flow.send('a', 'never');
-  await t.deploy((run) => run.step('third', () => {}));
+  await t.deploy((run) => {
+    const ended = run.step('second', () => {}).then(() => rest(run));
+    return Promise.all([ended, run.sleep('wake', 60_000)]);
+  });
+  await t.pass(60_000);
+  await t.deploy(second);
   expect([t.booked, await t.copies()]).toMatchObject([[1], [{ event: 2 }]]);
   // A hash of the event would let the log's readers guess it.
   expect(t.cluster.lines.at(-1)!.text).toMatch(/ quorate\/unhandled\/w\/\d{15}-\w+,/);
