@@ -33,12 +33,17 @@ export function adaptBucket(given: Bucket): port.Bucket {
   };
   return {
     get: async (key, options) => (await send(options, (own) => given.get(key, own))) ?? undefined,
-    put: (key, bytes, options) => send(options, (own) => given.put(key, bytes, own)),
+    put: (key, bytes, options) => send(options, (own) => given.put(key, whole(bytes), own)),
     swap: async (key, bytes, expected, options) =>
       (await send(options, (own) => given.swap(key, bytes, expected, own))) ?? undefined,
     list,
     delete: (key, options) => send(options, (own) => given.delete(key, own)),
   };
+}
+
+/** A snapshot's part is a view of a larger buffer, and an application may store `bytes.buffer`. */
+function whole(bytes: Uint8Array): Uint8Array {
+  return bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
 }
 
 async function send<Value>(
