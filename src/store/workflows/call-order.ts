@@ -7,8 +7,8 @@ export const branchesOf = (step: Step): string[] =>
     .map(({ parent }) => parent)
     .concat(step.branch ?? '');
 
-/** A call follows a wait if it is in the wait's branch, inside that, or in a branch `around` it. */
-export type IsFollowed = (wait: Step, around?: readonly string[]) => boolean;
+/** A call follows a wait if it is in the wait's branch, inside that, or in a branch around it. */
+export type IsFollowed = (wait: Step) => boolean;
 
 export class CallOrder {
   /** The `order` of each race, by its path. */
@@ -29,8 +29,8 @@ export class CallOrder {
       own.set(branch, Math.max(own.get(branch) ?? 0, order));
       for (const path of branchesOf(call)) within.set(path, Math.max(within.get(path) ?? 0, order));
     }
-    return (wait, around = branchesOf(wait)) => {
-      const outer = around.map((path) => own.get(path) ?? 0);
+    return (wait) => {
+      const outer = branchesOf(wait).map((path) => own.get(path) ?? 0);
       return Math.max(within.get(wait.branch ?? '') ?? 0, ...outer) > wait.order!;
     };
   }

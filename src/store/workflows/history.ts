@@ -31,8 +31,6 @@ export class History {
   isBypassed = false;
   /** The records of earlier executions that this one has reached, as they were then. */
   readonly replayed: Step[] = [];
-  /** The paths of the branches of races that this execution has started, and that have not settled. */
-  readonly racing = new Set<string>();
   readonly #link: HostLink;
   readonly #records: StepRecords;
   /** By branch, and then by a step's key. A race or map is listed by its path, with its latest step. */
@@ -55,10 +53,6 @@ export class History {
 
   get isEmpty(): boolean {
     return this.#unreached.size === 0;
-  }
-
-  get hasMismatch(): boolean {
-    return this.#hasReported;
   }
 
   /** Call it when an attempt has read the journal. */
@@ -151,13 +145,6 @@ export class History {
   /** Whether the branch of an unreached call, or one around that, may still be waiting for a lock. */
   isBehindLock(step: Step): boolean {
     return branchesOf(step).some((path) => this.firstUnreached(path)?.beside === lockWait);
-  }
-
-  /** The branches around a call, from the innermost of {@link History.racing} inwards. Empty if there is none. */
-  racingBranches(step: Step): string[] {
-    const paths = branchesOf(step);
-    const at = paths.findLastIndex((path) => this.racing.has(path));
-    return at < 0 ? [] : paths.slice(at);
   }
 
   hasReached(step: Step): boolean {

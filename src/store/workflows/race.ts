@@ -91,11 +91,7 @@ class Race {
     for (const [key, work] of entries) {
       const branch = this.#branches.get(key)!;
       const start = () => this.#returned.set(branch, work()).get(branch);
-      history.racing.add(branch.path!);
-      runBranch(branch, start, (outcome) => {
-        history.racing.delete(branch.path!);
-        this.#settled(key, outcome);
-      });
+      runBranch(branch, start, (outcome) => this.#settled(key, outcome));
     }
     if (winner === undefined || failure === undefined) return;
     // The winner's own code threw. The race must throw again even if that code now does not.

@@ -4,7 +4,6 @@
  * - One that succeeded before the same call waited again belongs to the code that read the event.
  * - Any other step of an earlier execution may or may not have handled the event, which is set aside for a person.
  * - If none followed, the event is unread.
- * A race does not wait for a loser's replay. There, any step counts as reading the event, as it does on time.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../../primitives/byte-string.ts';
@@ -33,11 +32,7 @@ export function sortUnreachedWaits({ history, records }: StepRunner): UnreachedW
   const handled = handledWaits(unreached, order);
   const isFollowed = order.followedBy(stepsIn(unreached));
   const isOvertaken = order.followedBy(stepsIn(history.replayed));
-  const isPassed = order.followedBy(history.replayed);
   const fateOf = (wait: Step): keyof UnreachedWaits => {
-    const racing = history.racingBranches(wait);
-    const isLateInRace = racing.length > 0 && !isPassed(wait, racing) && !history.hasMismatch;
-    if (isLateInRace) return isFollowed(wait) ? 'read' : 'unread';
     if (handled.has(wait)) return 'read';
     const isSkipped = isOvertaken(wait) && !history.isBehindLock(wait);
     return isFollowed(wait) || isSkipped ? 'doubtful' : 'unread';

@@ -181,7 +181,7 @@ it.each<[string, Code]>([
 it.each<[string, Code]>([
   ['is retrying', (run) => run.step('book', fail, { retryMs: 60_000 })],
   ['has failed', (run) => run.step('book', fail, { attempts: 1 }).catch(() => {})],
-])('a late loser whose step %s leaves no copy', async (_, book) => {
+])('a late loser whose step %s sets its event aside', async (_, book) => {
   const t = setUp();
   const racing: Code = async (run) => {
     const work = async () => {
@@ -199,10 +199,10 @@ it.each<[string, Code]>([
   const held = t.store.lock('l', () => t.sleep(100));
   await t.deploy(racing);
   await held;
-  expect([await t.flow.get('a'), await t.copies()]).toEqual([undefined, []]);
+  expect([await t.flow.get('a'), await t.copies()]).toMatchObject([undefined, [{ event: 1 }]]);
 });
 
-it('a loser that gets its lock after the race leaves no copy', async () => {
+it('a loser that gets its lock after the race sets its event aside', async () => {
   const t = setUp();
   const racing: Code = async (run) => {
     const work = async () => {
@@ -219,7 +219,30 @@ it('a loser that gets its lock after the race leaves no copy', async () => {
   const held = t.store.lock('l', () => t.sleep(100));
   await t.deploy(racing);
   await held;
-  expect([await t.flow.get('a'), await t.copies()]).toEqual([undefined, []]);
+  expect([await t.flow.get('a'), await t.copies()]).toMatchObject([undefined, [{ event: 1 }]]);
+});
+
+it('changed code in a loser that is late behind a lock sets its event aside', async () => {
+  const t = setUp();
+  const racing = (code: Code): Code => {
+    const work: Code = async (run) => {
+      await t.store.lock('l', () => run.step('prepare', () => {}));
+      await code(run);
+      await run.waitFor('wake');
+      await run.waitFor('never');
+    };
+    return (run) => run.race('r', { work: () => work(run), stop: () => run.waitFor('stop') });
+  };
+  await t.send(1);
+  await t.deploy(racing((run) => run.waitFor('e')));
+  await t.flow.send('a', 'wake');
+  await t.deploy(racing(otherWork));
+  expect(await t.copies()).toEqual([]);
+  await t.flow.send('a', 'stop');
+  const held = t.store.lock('l', () => t.sleep(100));
+  await t.deploy(racing(otherWork));
+  await held;
+  expect(await t.copies()).toMatchObject([{ event: 1 }]);
 });
 
 it("a step that lost an earlier race has not followed a late loser's wait", async () => {
