@@ -322,6 +322,7 @@ export class StoreMachine {
       format.changes += this.records.changes - changesBefore;
       // Deleted records free quota only once they are written back, so do that early when full.
       if (view.isFull) this.records.saveSome();
+      this.records.age(view.nowMs);
       this.records.trim();
       const { notified } = view;
       if (notified.size > 0) view.notified = new Set();

@@ -4,7 +4,7 @@ import { LayeredStore } from '../../storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
 import { decodeRecord, encodeRecord } from './record-codec.ts';
 import { scanRows } from './record-table.ts';
-import { Records } from './records.ts';
+import { generationMs, Records } from './records.ts';
 
 function open(dirtyBytes: number, generationBytes: number) {
   const storage = new LayeredStore(new MemoryOrderedStore(() => {}));
@@ -122,4 +122,16 @@ it('cached bodies do not keep the buffers of other reads alive', () => {
     return records.body(key)!.buffer;
   });
   expect(new Set(buffers).size).toBeLessThanOrEqual(2);
+});
+
+it('evicts a record that two generations have not used, although the cache has room', () => {
+  const { records } = open(2 ** 20, 2 ** 20);
+  const [unused, used] = [records.set('unused', [1]), records.set('used', [2])];
+  for (let nowMs = 0; nowMs <= 3 * generationMs; nowMs += generationMs / 10) {
+    expect(records.get('used')).toBe(used);
+    records.age(nowMs);
+    records.trim();
+  }
+  expect(records.get('unused')).toEqual([1]);
+  expect(records.get('unused')).not.toBe(unused);
 });

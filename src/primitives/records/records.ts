@@ -47,6 +47,8 @@ export interface RecordLimits {
 }
 
 const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 8 * 2 ** 20 };
+/** A generation also ends after this time, or a lightly used store would fill the cache with finished items. */
+export const generationMs = 300_000;
 const overheadBytes = 160;
 const bodies = new ByteSlab();
 /**
@@ -98,6 +100,8 @@ export class Records {
   #old!: Map<ByteString, Cached | undefined>;
   #dirty!: Cached[];
   #youngBytes = 0;
+  #youngSinceMs: number | undefined;
+  #isAged = false;
   /** How many records at the start of `#dirty` are written. */
   #written = 0;
   #dirtyBytes = 0;
@@ -204,6 +208,12 @@ export class Records {
     return this.isDirty;
   }
 
+  /** Notes the cluster's time, so that {@link Records.trim} evicts the records that are no longer used. */
+  age(nowMs: number): void {
+    this.#youngSinceMs ??= nowMs;
+    this.#isAged = nowMs - this.#youngSinceMs >= generationMs;
+  }
+
   /**
    * Keeps memory bounded. Call it between commands.
    * @param isRead called for a read; many can run in one event loop turn, so each writes back only
@@ -211,8 +221,8 @@ export class Records {
    */
   trim(isRead = false): void {
     if (!isRead) this.#evictCold();
-    const isFull = this.#youngBytes > this.#limits.generationBytes;
-    this.#isTrimming ||= isFull || this.#dirtyBytes > this.#limits.dirtyBytes;
+    const endsGeneration = this.#isAged || this.#youngBytes > this.#limits.generationBytes;
+    this.#isTrimming ||= endsGeneration || this.#dirtyBytes > this.#limits.dirtyBytes;
     if (!this.#isTrimming) {
       // If `saveSome` has begun a write-back, keep counting the growth: its next slice must outpace
       // it.
@@ -225,19 +235,24 @@ export class Records {
       this.#limits.dirtyBytes * ((isRead && excess === 0 ? 0 : 1 / slicesMax.paced) + excess / 8),
     );
     // Dirty records must stay in the young generation.
-    if (this.isDirty || !isFull) return;
+    if (this.isDirty || !endsGeneration) return;
     this.#old = this.#young;
-    this.#young = new Map();
-    this.#youngBytes = 0;
+    this.#beginGeneration();
   }
 
   /** Drops the cache with its changes, because the store's content is being replaced. */
   reset(): void {
-    this.#young = new Map();
+    this.#beginGeneration();
     this.#old = new Map();
     this.#cold.length = 0;
-    this.#youngBytes = 0;
     this.#markClean();
+  }
+
+  #beginGeneration(): void {
+    this.#young = new Map();
+    this.#youngBytes = 0;
+    this.#youngSinceMs = undefined;
+    this.#isAged = false;
   }
 
   #evictCold(): void {
