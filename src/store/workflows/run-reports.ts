@@ -83,7 +83,11 @@ async function end<Result>(
   const unreached = sortUnreachedWaits(runner);
   const { seen, unread } = consumedBy(runner, unreached);
   for (const wait of unreached.doubtful.filter(holdsKeptEvent)) await setAside(runner, wait);
-  const consumed = { seen, unread: unread.length > 0 ? unread.slice(-eventsMax) : undefined };
+  // The limit keeps the command small, but no event of send-or-start may be dropped.
+  const isKept = (ref: StepRef): boolean => records.get(ref)?.kept !== undefined;
+  const plain = unread.filter((ref) => !isKept(ref));
+  const listed = [...unread.filter(isKept), ...plain.slice(-eventsMax)];
+  const consumed = { seen, unread: listed.length > 0 ? listed : undefined };
   if (![...records.all()].some(hasCopy)) return (await send(consumed)).value;
   const unreadKeys = new Set(unread.map(keyOf));
   const readEarlier = new Set(unreached.read.map(keyOf));

@@ -1,7 +1,8 @@
 /** An event of send-or-start is neither lost nor handled twice if a replay does not reach its wait. */
 import { describe, expect, it } from 'vitest';
+import { eventsMax } from '../../../src/primitives/queue/journal.ts';
 import { json, type WorkflowRun } from '../../../src/store.ts';
-import { fail, failing, rig } from '../support/rig.ts';
+import { fail, failing, numbers, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 type Code = (run: WorkflowRun) => Promise<unknown>;
@@ -301,4 +302,19 @@ it('changed code may skip a wait that holds an event of send()', async () => {
   await t.flow.send('a', 'e', 1);
   await t.deploy(otherWork);
   expect(await t.flow.get('a')).toBeUndefined();
+});
+
+it('skipped waits give back more events than an inbox accepts', async () => {
+  const t = setUp();
+  const collect: Code = async (run) => {
+    for (;;) await run.waitFor('e');
+  };
+  const half = eventsMax / 2 + 1;
+  for (const first of [0, half]) {
+    await Promise.all(numbers(half).map((at) => t.send(first + at)));
+    await t.deploy((run) => Promise.all([collect(run), run.waitFor('stop')]));
+  }
+  await t.flow.send('a', 'stop');
+  await t.deploy((run) => run.waitFor('stop'));
+  expect((await t.flow.get('a'))?.events?.map(({ value }) => value)).toEqual(numbers(2 * half));
 });
