@@ -89,7 +89,7 @@ export class Schedule {
    */
   stop(): Promise<void> {
     this.#ending.abort();
-    return runScopes.isInside(this.#job) ? Promise.resolve() : this.#ended;
+    return runScopes.startWaiting(this.#job) ? this.#ended : Promise.resolve();
   }
 
   async #leadOnce(key: string): Promise<never> {

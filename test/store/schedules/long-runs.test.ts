@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { Schedule } from '../../../src/store.ts';
 import { forever, rejects, rig } from '../support/rig.ts';
 
 const minuteMs = 60_000;
@@ -70,4 +71,17 @@ it('stop() waits for the current run if its caller was only started by an earlie
   });
   await t.pass(3 * minuteMs);
   expect(t.seen).toEqual(['run', 'run', 'ended', 'stopped']);
+});
+
+it('runs that stop each other all end, and each waits for the next where it can', async () => {
+  const t = rig();
+  const jobs: Schedule[] = [0, 1, 2].map((at) =>
+    t.store.schedule(`s${at}`, '* * * * *', async () => {
+      await t.sleep(1_000 * (at + 1));
+      await jobs[(at + 1) % 3]!.stop();
+      t.seen.push(at);
+    }),
+  );
+  await t.pass(2 * minuteMs);
+  expect(t.seen).toEqual([2, 1, 0]);
 });
