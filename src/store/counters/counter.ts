@@ -1,6 +1,7 @@
 /** An atomic counter shared by all instances. No addition is lost or counted twice. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions } from '../../base/known-options.ts';
+import { quotable } from '../../base/quoting.ts';
 import { addToCounter, getCounter, setCounter } from '../../primitives/counter.ts';
 import { counterPrefix } from '../../primitives/record-keys.ts';
 import { wireName } from '../key-layout.ts';
@@ -46,6 +47,7 @@ export class Counter {
 }
 
 function checkInteger(value: number): void {
-  if (!Number.isSafeInteger(value))
-    throw new QuorateError('out-of-range', `a counter value must be a safe integer, not ${value}`);
+  if (Number.isSafeInteger(value)) return;
+  const text = `a counter value must be a safe integer, not ${quotable(String(value))}`;
+  throw new QuorateError('out-of-range', text);
 }

@@ -1,6 +1,7 @@
 /** Rate limits that apply to all instances together. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { quotable } from '../../base/quoting.ts';
 import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireDuration } from '../check-number.ts';
@@ -89,7 +90,7 @@ export function takeUntil(
   const { points, cost = 1 } = options;
   const resetAtMs = timeMsOf(options.resetAt);
   if (!(points >= 0) || !Number.isSafeInteger(resetAtMs) || !Number.isFinite(cost)) {
-    const text = `a rate limit needs points ≥ 0, a valid Date as resetAt and a finite cost, not ${points}, ${options.resetAt} and ${cost}`;
+    const text = `a rate limit needs points ≥ 0, a valid Date as resetAt and a finite cost, not ${quotable(`${points}, ${options.resetAt} and ${cost}`)}`;
     throw new QuorateError('out-of-range', text);
   }
   // The store has forgotten such a window, and would grant its points again.

@@ -2,6 +2,7 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { quotable } from '../../base/quoting.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import { AsyncQueue } from '../../ports/async-queue.ts';
@@ -131,6 +132,6 @@ export function checkRevision(revision: number | undefined): void {
   if (revision === undefined || (Number.isSafeInteger(revision) && revision >= 0)) return;
   throw new QuorateError(
     'out-of-range',
-    `a revision must be a non-negative integer, not ${revision}`,
+    `a revision must be a non-negative integer, not ${quotable(String(revision))}`,
   );
 }

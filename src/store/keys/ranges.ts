@@ -5,6 +5,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
+import { quotable } from '../../base/quoting.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { eventCopyPrefix } from '../../primitives/record-keys.ts';
 import { type Key, keyBytes, keyText, ownPrefix } from '../key-layout.ts';
@@ -82,7 +83,7 @@ export class Ranges {
     if (fullKey.startsWith(eventCopyPrefix)) return fullKey;
     throw new QuorateError(
       'reserved-key',
-      `cannot write "${toText(fullKey)}": keys under ${ownPrefix} are reserved for the store`,
+      `cannot write "${quotable(toText(fullKey))}": keys under ${ownPrefix} are reserved for the store`,
     );
   }
 

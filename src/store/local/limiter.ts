@@ -1,6 +1,7 @@
 /** A rate limit that each process decides by itself, within a stated error. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { quotable } from '../../base/quoting.ts';
 import { checkInteger, checkNumber, durationMsMax } from '../check-number.ts';
 import type { LimitAnswer } from '../counters/limit.ts';
 import { wireName } from '../key-layout.ts';
@@ -101,7 +102,7 @@ export class Limiter {
     checkOptions(options, takeOptionNames, this.#core.isStrict);
     const { cost = 1 } = options;
     if (!Number.isFinite(cost) || cost < 0) {
-      const text = `a limiter needs a finite cost of 0 or more, not ${cost}: use limit() for refunds`;
+      const text = `a limiter needs a finite cost of 0 or more, not ${quotable(String(cost))}: use limit() for refunds`;
       throw new QuorateError('out-of-range', text);
     }
     if (this.#core.client.closed.aborted) throw storeClosed();

@@ -1,9 +1,11 @@
 /** The times of a cron pattern or a single date in a time zone, in milliseconds since the epoch. */
 import { Cron } from 'croner';
 import { QuorateError } from '../../base/errors.ts';
+import { shortened } from '../../base/quoting.ts';
 
 const dayMs = 86_400_000;
 const explicitOffset = /(Z|[+-]\d\d:?\d\d)$/i;
+const messageCharactersMax = 500;
 const wildcardHour = /^([*?]|0?0-23)(\/\d+)?$/;
 
 /**
@@ -40,7 +42,8 @@ export class Timetable {
       this.next(0);
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : String(cause);
-      throw new QuorateError('invalid-config', `"${pattern}" in ${timeZone}: ${reason}`, { cause });
+      const text = shortened(`"${pattern}" in ${timeZone}: ${reason}`, messageCharactersMax);
+      throw new QuorateError('invalid-config', text, { cause });
     }
   }
 
