@@ -116,6 +116,18 @@ it.each([
   expect([t.booked.slice(4), await t.copied()]).toEqual([[8, 2, 3, 4, 5], []]);
 });
 
+it("the manual's recipe finds the copies of a workflow whose name is escaped", async () => {
+  const t = setUp();
+  const flow = t.store.workflow('50%/w');
+  await t.store.transaction((tx) => {
+    tx.push(flow, null, { id: 'a', ifExists: 'replace-finished' });
+    tx.send(flow, 'a', 'e', 1);
+  });
+  await flow.purge('waiting');
+  await sendAgain(t.store, '50%/w');
+  expect((await flow.get('a'))?.events).toMatchObject([{ value: 1 }]);
+});
+
 it("across the window's end, an event has a copy or passes to the next run, and never both", async () => {
   const t = setUp(once);
   t.state.isDown = true;
