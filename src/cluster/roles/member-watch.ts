@@ -47,6 +47,8 @@ export interface WatchInit {
 
 /** A report lasts until the fourth calm step after its request. */
 const freshMs = 3.5 * calmMs;
+/** A member that is not asked may say nothing for three steps, which must be a small part of `failAfterMs`. */
+const calmFailAfterMsMin = 12 * calmMs;
 
 export class MemberWatch {
   readonly #init: WatchInit;
@@ -61,7 +63,8 @@ export class MemberWatch {
    * @param isCalm whether a recent report will do, from a member that is still heard
    */
   poll(confirm: number | undefined, isCalm = false): void {
-    const { member } = this.#init;
+    const { member, failAfterMs } = this.#init;
+    const maySkip = isCalm && failAfterMs >= calmFailAfterMsMin;
     const { members } = member.system;
     const news = stringifyJson(this.#init.news());
     for (const id of this.#entries.keys()) {
@@ -75,7 +78,7 @@ export class MemberWatch {
         const isFresh = entry.news === news && member.nowMs() - entry.requestedMs < freshMs;
         const isHeard = silentMs < 2 * calmMs;
         entry.news = news;
-        if (isCalm && isFresh && isHeard)
+        if (maySkip && isFresh && isHeard)
           entry.respondedMs = Math.max(entry.respondedMs, member.nowMs() - silentMs);
         else void this.#poll(id, entry, confirm);
       }

@@ -156,6 +156,14 @@ test('resting does not delay the durability marker of a lone write', async () =>
   }
 });
 
+test.each([2, 3])('%d idle voters keep their votes with a short failAfterMs', async (count) => {
+  const cluster = new ClusterWorld();
+  await cluster.scaleUp(count, { cluster: { probationMs: 0, failAfterMs: 500 } });
+  // Without sessions, the groups quiesce, and no heartbeat shows that a member is alive.
+  await cluster.pass(30_000);
+  expect(cluster.lines.filter((line) => line.includes('failed'))).toEqual([]);
+});
+
 test('a paused follower is found silent on time, although reports are rare', async () => {
   const { cluster, replicas } = await idleCluster();
   const coordinator = replicas.find(({ member }) => member!.engine.replica(0)!.role === 'leader')!;
