@@ -30,6 +30,22 @@ const askMsMax = 1_000;
 const removalMsMax = 250;
 /** The coordinator notices within this time that the last member has adopted `cluster`. */
 const adoptionMsMax = 1_000;
+/** A group with a quorum needs two round trips to log its hashes. */
+const loggingMsMax = 500;
+
+/**
+ * Logs the hashes of the last commands. A removed member no longer can, and the others may not run the group.
+ * Returns no promise if there is nothing to wait for.
+ */
+export function logLastHashes(member: MemberControl, clock: Clock): Promise<void> | undefined {
+  const untilMs = member.nowMs() + loggingMsMax;
+  const poll = (): Promise<void> | undefined => {
+    const isOver = member.stopped.aborted || member.nowMs() >= untilMs;
+    if (isOver || member.logHashes()) return undefined;
+    return sleep(clock, askEveryMs, [member.stopped]).then(poll);
+  };
+  return member.system.members.length > 1 ? poll() : undefined;
+}
 
 export async function depart(init: DepartureInit): Promise<Departure> {
   const { member, hasBucket, deadlineMs } = init;

@@ -37,7 +37,7 @@ import { messageOf, notLeftWarning } from '../replica/notices.ts';
 import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
-import { depart } from './departure.ts';
+import { depart, logLastHashes } from './departure.ts';
 import { DiskWatch, type StoreSpace } from './disk-watch.ts';
 import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
 import { MemberControl } from './member-control.ts';
@@ -267,6 +267,11 @@ export class Manager implements MemberManager {
     const { dataDir } = this.#init.member;
     const deadlineMs = member.nowMs() + settings.leaveTimeoutMs;
     this.#urgentAtMs = Math.min(this.#urgentAtMs, this.#halfTimeMs);
+    const logging = logLastHashes(member, ports.clock);
+    if (logging !== undefined) {
+      await logging;
+      if (member.stopped.aborted) return;
+    }
     life.send('leave');
     if (life.phase.stage === 'withdrawing') {
       if (!(await bucket!.settleClaim(deadlineMs, dataDir))) return;

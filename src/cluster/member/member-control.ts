@@ -225,6 +225,12 @@ export class MemberControl {
       return false;
     if (!replicas.every(({ raft }) => raft.core.isOnlyVoter))
       throw new Error('another member has become a voter');
+    return this.logHashes();
+  }
+
+  /** Returns whether the hashes after the applied commands are logged. If not, it asks for them. */
+  logHashes(): boolean {
+    const replicas = [...this.#engine.replicas()];
     const isLogged = ({ id, appliedIndex }: Replica) => this.#engine.hashes.log(id, appliedIndex);
     if (!this.knows('release-0.7') || replicas.filter(isLogged).length === replicas.length)
       return true;

@@ -195,8 +195,10 @@ export class HashChecks {
     const fields = (logged?.index ?? index) === index && replica.machine.fieldHashes?.();
     if (fields) group.own.set(index, fields);
     if (group.own.size > 2 * checksMax) group.own.delete(Math.min(...group.own.keys()));
-    if (logged !== undefined) this.#compare(group, logged, index);
-    else if (!replica.isPassive) this.#report(group, index, origin === this.#context.self);
+    if (logged !== undefined) return this.#compare(group, logged, index);
+    // A quarantined replica's report could reach the leader before its abstention, and decide the check.
+    const abstains = replica.isPassive || replica.diverged !== undefined;
+    if (!abstains) this.#report(group, index, origin === this.#context.self);
   }
 
   #compare(group: Checked, { index, fields }: LoggedHashes, entryIndex: number): void {
@@ -263,6 +265,10 @@ export class HashChecks {
           : { ok: true, value: verdict === 'agreed' ? agreedBytes : emptyBytes },
       );
     if (group?.replica.role !== 'leader') return respond('undecided');
+    const { self, peers } = this.#context;
+    const isStateLogged = group.replica.commandIndex <= group.loggedUpTo;
+    // A canary that was alone in running the group must not decide for those that come after it.
+    if (isStateLogged) group.tally.forgetIfDeserted(index, (id) => id === self || peers.isUp(id));
     if (index <= group.loggedUpTo && !group.tally.has(index)) return respond('undecided');
     group.tally.take(index, { from, ...hashes }, respond);
   }

@@ -31,6 +31,13 @@ export class HashTally {
     return this.#checks.has(index);
   }
 
+  /** Forgets a decided check if all that reported are gone. */
+  forgetIfDeserted(index: number, isPresent: (member: MemberId) => boolean): void {
+    const check = this.#checks.get(index);
+    if (check?.agreed === undefined) return;
+    if (![...check.reports.keys()].some(isPresent)) this.#checks.delete(index);
+  }
+
   take(index: number, report: StateHashes & { from: MemberId }, respond: Respond): void {
     const checks = this.#checks;
     const check = checks.get(index) ?? {

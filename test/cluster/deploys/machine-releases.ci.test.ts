@@ -233,6 +233,36 @@ for (const on of ['memory', 'disk'] as const) {
   );
 }
 
+scenario('the last member that runs a group logs its hashes before it leaves', async (fleet) => {
+  const old = await fleet.add({ account, savings: account });
+  await fleet.add({ account });
+  await pay(old, 'savings', 3);
+  await fleet.stop(old);
+  expect((await fleet.start({ account, savings: edited })).error).toMatchObject(diverged);
+});
+
+scenario('an edited canary does not decide the hash of an omitted group', async (fleet) => {
+  const old = await fleet.add({ account, savings: account });
+  await pay(old, 'savings', 2);
+  for (let n = 0; n < 3; n++) await fleet.add({ account });
+  await fleet.cluster.sleep(2_000);
+  // The crash leaves this payment without a logged hash.
+  await pay(old, 'savings', 3);
+  fleet.kill(old);
+  while (fleet.apps[0]!.member.members().length > 3) await fleet.cluster.sleep(100);
+  expect((await fleet.start({ account, savings: edited })).error).toMatchObject(diverged);
+  expect(await totalOf(await fleet.add({ account, savings: account }), 'savings')).toBe(30);
+});
+
+scenario('a withdrawn canary does not decide the hash of an omitted group', async (fleet) => {
+  await pay(await fleet.add({ account, savings: account }), 'savings', 3);
+  await fleet.deploy({ account });
+  await fleet.add({ account });
+  await fleet.add({ account });
+  await fleet.stop(await fleet.add({ account, savings: ledger({ counts: true }) }));
+  expect(await totalOf(await fleet.add({ account, savings: account }), 'savings')).toBe(30);
+});
+
 scenario(
   'a replica is rejected if it omits a group whose state is in its own store',
   async (fleet) => {

@@ -24,20 +24,23 @@ export interface LedgerTraits {
   readonly on?: 'memory' | 'disk';
   /** Further state fields, which no command writes. */
   readonly fields?: object;
+  /** Whether `pay` also writes a further field. */
+  readonly counts?: boolean;
   readonly from?: AnyDefinition;
 }
 
 /** A machine that records payments by id. With `from`, it is the next version of that one. */
 export function ledger(traits: LedgerTraits = {}): AnyDefinition {
-  const { amount = 10, command = 'pay', extras = [], on = 'memory', fields, from } = traits;
-  type State = { paid: Map<number, number> };
-  const pay = ({ paid }: State, id: number): number => {
-    paid.set(id, amount);
+  const { amount = 10, command = 'pay', extras = [], on = 'memory', fields, counts, from } = traits;
+  type State = { paid: Map<number, number>; count: number };
+  const pay = (state: State, id: number): number => {
+    state.paid.set(id, amount);
+    if (counts) state.count++;
     return amount;
   };
   return (machine as (parts: object) => AnyDefinition)({
     ...(from && { version: from.version + 1, from }),
-    state: { paid: map<number, number>({ on }), ...fields },
+    state: { paid: map<number, number>({ on }), ...(counts && { count: 0 }), ...fields },
     commands: { [command]: pay, ...Object.fromEntries(extras.map((name) => [name, () => name])) },
     queries: { all: ({ paid }: State) => [...paid.entries()] },
   });
