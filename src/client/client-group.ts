@@ -23,6 +23,8 @@ import { type RequestOptions, requestOptionNames } from '../member/requests.ts';
 import type { ClientRequests, Request } from './requests.ts';
 import { ClientSession } from './session.ts';
 
+const unloggedRejections: ReadonlySet<string> = new Set(['unknown-command', 'version-not-active']);
+
 /** Options of a client's commands. Without `session`, the client uses its own session. */
 export type ClientProposeOptions = Omit<ProposeOptions, 'requiredTerm'>;
 
@@ -77,6 +79,8 @@ export class ClientGroup {
           });
           return answer;
         } catch (error) {
+          // A member may reject these without logging them, and then the session has not begun.
+          if (error instanceof QuorateError && unloggedRejections.has(error.code)) answered = false;
           // Retry in a new session only if the first attempt was rejected because the session had
           // expired: the command then certainly had no effect.
           const isExpired = error instanceof QuorateError && error.code === 'session-expired';

@@ -1,6 +1,6 @@
 /** Only the machine that wrote a log may replay it. Entries are never skipped. */
 
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client.ts';
 import {
   type CommandContext,
@@ -143,6 +143,21 @@ describe('members', () => {
     } finally {
       await client.close();
     }
+  });
+
+  test("accept a client's command after a deploy, although they rejected its first one", async () => {
+    cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+    await cluster.group('seats', taking);
+    const { host, port } = cluster.members[0]!.address;
+    const endpoints = [`${host}:${port}`];
+    const client = connect({ endpoints, machines: { seats: withBoth }, logger: silentLogger });
+    onTestFinished(() => client.close());
+    const { reserve } = client.seats.commands;
+    await expect(reserve('a')).rejects.toMatchObject({ code: 'unknown-command' });
+    await cluster.members[0]!.close();
+    const reserved = reserve('a', { timeoutMs: 30_000 });
+    await (await cluster.restart(0)).group('seats', withBoth);
+    expect(await reserved).toBe(1);
   });
 
   test('keep their data and accept the new name when a new machine version renames a command', async () => {
