@@ -8,6 +8,7 @@ import { Refusal } from '../../machine/refusal.ts';
 import type { StateShape } from '../../machine/shape.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
+import { strictCollection, strictState } from './assignments.ts';
 import type { Copy } from './copy.ts';
 import { FieldTable, type Scope } from './field-table.ts';
 
@@ -25,7 +26,7 @@ interface Draft {
 
 export class State {
   /** What handlers get. */
-  readonly fields: Record<string, unknown> = {};
+  readonly fields: Record<string, unknown>;
   readonly #tables: FieldTable[] = [];
   readonly #singles: Single[] = [];
   readonly #drafts = new Map<Single, Draft>();
@@ -33,11 +34,12 @@ export class State {
 
   /** @throws QuorateError `invalid-name`, `unsupported-value` */
   constructor(shape: StateShape) {
+    const fields = {};
     for (const [name, declared] of Object.entries(shape)) {
       const access = { __proto__: null, enumerable: true, ...this.#open(name, declared) };
-      Object.defineProperty(this.fields, name, access);
+      Object.defineProperty(fields, name, access);
     }
-    Object.seal(this.fields);
+    this.fields = strictState(fields);
   }
 
   /** @throws QuorateError `wrong-machine` if a field is stored as another kind */
@@ -80,7 +82,7 @@ export class State {
     const part = declared instanceof Part ? declared : cell(declared);
     const { kind, entriesMax } = part;
     const table = new FieldTable({ name, kind, entriesMax, scope: this.#currentScope });
-    const collection: unknown = part.over(table);
+    const collection = strictCollection(name, part.over(table) as object);
     this.#tables.push(table);
     if (kind !== 'cell') return { value: collection };
     const single = { table, cell: collection as StateCell<unknown> };

@@ -219,6 +219,7 @@ it('fails a command that calls the store, and drops that call', async () => {
     () => t.store.counter('runs').add(),
     () => t.store.transaction((txn) => txn.put('key', 'value')),
     () => t.store.lock('lock', () => seen.push('locked')),
+    () => t.store.deleteMachine('m'),
     () => t.run((state) => state.count++),
     () => t.ask(({ count }) => seen.push(count), local),
   ];
