@@ -187,6 +187,7 @@ export class Store extends Keyspace<string> {
     work: (leading: Held) => Result | Promise<Result>,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     return lead(this.#core, name, work, options);
   }
 
@@ -291,6 +292,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `invalid-name`, `lock-lost`, `native-store-required`, `timeout`, `aborted`, `closing`
    */
   deleteMachine(name: string, options: WriteOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     return deleteMachine(this.#core, name, options);
   }
 
@@ -334,6 +336,7 @@ export class Store extends Keyspace<string> {
 
   /** Resets a rate limit, for example after a successful login. */
   resetLimit(key: string, options: CallOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     return reset(this.#core, key, options);
   }
 
@@ -476,6 +479,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `native-store-required` on plain etcd, or while a member runs an older release
    */
   async finalize(options: CallOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#core.executor.cluster.finalize(options);
   }
@@ -524,6 +528,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `job-not-scheduled` if no instance schedules the job
    */
   runSchedule(name: string, options: CallOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     return requestRun(this.#core, name, options);
   }
 
@@ -534,6 +539,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `lock-taken` if an instance still schedules it
    */
   deleteSchedule(name: string, options: CallOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     return deleteJob(this.#core, name, options);
   }
 
@@ -610,6 +616,7 @@ export class Store extends Keyspace<string> {
     first: CallOptions | (() => unknown) = {},
     second: CallOptions = {},
   ): Promise<unknown> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     if (first instanceof Promise)
       throw wrongValue('the argument of flush()', first, 'a function or options, not a promise');
     const [write, options] = typeof first === 'function' ? [first, second] : [undefined, first];

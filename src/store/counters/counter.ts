@@ -40,6 +40,7 @@ export class Counter {
 
   /** Sets the counter to an integer. */
   async set(value: number, options: CallOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     checkInteger(value);
     checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#core.executor.run(setCounter, [this.#key, value], options);

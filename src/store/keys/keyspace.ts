@@ -180,6 +180,7 @@ export class Keyspace<Value, Given = Value> {
    * @throws QuorateError `invalid-config` for an unknown option, which would widen the range
    */
   async deleteAll(options: KeyRange & WriteOptions = {}): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     checkOptionsStrictly(options, { ...keyRangeNames, ...writeOptionNames });
     const { client, executor } = this.#core;
     const holding = fenceOf(options.holding);

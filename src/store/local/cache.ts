@@ -68,6 +68,7 @@ export class Cache<Value, Given = Value> {
     load: (context: { readonly signal: AbortSignal }) => Given | Promise<Given>,
     options: GetOrSetOptions = noOptions,
   ): Promise<Value> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     checkOptions(options, getOptionNames, this.#core.isStrict);
     if (typeof key !== 'string') throw wrongValue('the key', key, 'a string');
     if (typeof load !== 'function') throw wrongValue('the loader', load, 'a function');
@@ -90,6 +91,7 @@ export class Cache<Value, Given = Value> {
    * @throws QuorateError `timeout`, `aborted`, `closing`, `no-space`
    */
   async invalidate(which: Invalidation, options: CallOptions = noOptions): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     // An ignored `key` or `tag` would leave stale values.
     checkOptions(which, invalidationNames, true);
     checkOptions(options, callOptionNames, this.#core.isStrict);
@@ -100,6 +102,7 @@ export class Cache<Value, Given = Value> {
 
   /** Like `invalidate()`, for all values. */
   async clear(options: CallOptions = noOptions): Promise<void> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#values.invalidate(undefined, options);
   }

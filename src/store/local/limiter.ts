@@ -99,6 +99,7 @@ export class Limiter {
    * @throws QuorateError `out-of-range`, `invalid-name`, `closing`
    */
   async take(key: string, options: TakeOptions = noOptions): Promise<LimitAnswer> {
+    if (this.#core.isInCommand) return this.#core.failCommand();
     checkOptions(options, takeOptionNames, this.#core.isStrict);
     const { cost = 1 } = options;
     if (!Number.isFinite(cost) || cost < 0) {

@@ -33,8 +33,6 @@ export async function deleteMachine(
   name: string,
   options: WriteOptions,
 ): Promise<void> {
-  const { intercept } = core.pendingBytes;
-  if (intercept !== undefined) return intercept();
   checkOptions(options, writeOptionNames, true);
   const prefix = prefixOf(name);
   const holding = fenceOf(options.holding);

@@ -198,8 +198,7 @@ export class StoreMachine<
       // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
       return new Promise((_, reject) => this.#core.clock.endOfTurn(() => reject(error)));
     }
-    const { intercept } = this.#core.pendingBytes;
-    if (intercept !== undefined) return intercept();
+    if (this.#core.isInCommand) return this.#core.failCommand();
     this.#pendingCalls++;
     return call().finally(this.#callEnded);
   }

@@ -203,6 +203,7 @@ export class Queue<Value, Given = Value> {
     work: (value: Value, run: ItemRun) => unknown,
     options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
+    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
     checkOptions(options, workOptionNames, this.#isStrict());
     checkWork(work);
     const { concurrency = 1, signal } = options;
@@ -354,6 +355,7 @@ export class Queue<Value, Given = Value> {
    * @returns how many were deleted
    */
   async purge(state: Exclude<ItemState, 'running'>, options: WriteOptions = {}): Promise<number> {
+    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
     checkOptionsStrictly(options, writeOptionNames);
     if (!purgeableStates.includes(state))
       throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
@@ -378,6 +380,7 @@ export class Queue<Value, Given = Value> {
     event: unknown = null,
     options: SendOptions = {},
   ): Promise<boolean> {
+    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
     checkOptions(options, { ...writeOptionNames, idempotencyKey: true }, this.#isStrict());
     const args = {
       ...describeEvent(this.#context.queue, [id, name, event], options),
@@ -391,6 +394,7 @@ export class Queue<Value, Given = Value> {
     event: readonly [id: string, name: string, event: unknown],
     options: Partial<SendOrStartOptions<Given>>,
   ): Promise<SendOutcome> {
+    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
     return sendOrStartRun(this.#context, this.#settings, event, options);
   }
 
@@ -441,6 +445,7 @@ export class Queue<Value, Given = Value> {
   }
 
   async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {
+    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
     checkOptions(options, writeOptionNames, this.#isStrict());
     const { core, queue } = this.#context;
     await core.executor.run(
@@ -456,6 +461,7 @@ export class Queue<Value, Given = Value> {
     options: WriteOptions,
     more = {},
   ): Promise<boolean> {
+    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
     checkOptions(options, writeOptionNames, this.#isStrict());
     const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;

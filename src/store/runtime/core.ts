@@ -103,4 +103,14 @@ export class Core {
   get instance(): string {
     return typeof this.#instance === 'function' ? this.#instance() : this.#instance;
   }
+
+  /** Whether a machine's command is running. Each call with an effect checks this, or {@link PendingBytes} does. */
+  get isInCommand(): boolean {
+    return this.pendingBytes.intercept !== undefined;
+  }
+
+  /** Fails the running command, and drops the call that it was making. */
+  failCommand(): Promise<never> {
+    return this.pendingBytes.intercept!();
+  }
 }
