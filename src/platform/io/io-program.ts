@@ -112,7 +112,8 @@ export function ioProgram(load: NodeJS.Require): Perform {
     Atomics.add(progress, 0, 1);
     const reply = Atomics.load(exiting, 0) === 0 ? run(request) : undefined;
     Atomics.add(progress, 0, 1);
-    Atomics.notify(progress, 0);
+    // Only an exit waits for this, and a notification takes a lock that all threads share.
+    if (Atomics.load(exiting, 0) !== 0) Atomics.notify(progress, 0);
     return reply;
   };
 }

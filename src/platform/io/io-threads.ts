@@ -65,11 +65,15 @@ export class IoThreads {
   }
 
   run(call: IoCall): void {
+    const first: Runner | undefined = this.#runners.values().next().value;
+    const mayStartNow = this.#queue.length === 0 && first?.state === 'idle';
+    if (mayStartNow && call.thread === undefined) return this.#send(first, call);
     this.#queue.push({ call, sinceMs: performance.now() });
     this.#dispatch();
   }
 
   #dispatch(): void {
+    if (this.#queue.length === 0) return;
     const nowMs = performance.now();
     let working = 0;
     for (const runner of this.#runners) {
