@@ -1,5 +1,7 @@
 /** The `Bucket` that an application implements, and its adapter to the port. */
+
 import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { isFreeable } from '../base/freeable-bytes.ts';
 import type * as port from './bucket.ts';
 
 /** Options of every bucket request. */
@@ -33,7 +35,7 @@ export function adaptBucket(given: Bucket): port.Bucket {
   };
   return {
     get: async (key, options) => (await send(options, (own) => given.get(key, own))) ?? undefined,
-    put: (key, bytes, options) => send(options, (own) => given.put(key, whole(bytes), own)),
+    put: (key, bytes, options) => send(options, (own) => given.put(key, keepable(bytes), own)),
     swap: async (key, bytes, expected, options) =>
       (await send(options, (own) => given.swap(key, bytes, expected, own))) ?? undefined,
     list,
@@ -41,9 +43,10 @@ export function adaptBucket(given: Bucket): port.Bucket {
   };
 }
 
-/** A snapshot's part is a view of a larger buffer, and an application may store `bytes.buffer`. */
-function whole(bytes: Uint8Array): Uint8Array {
-  return bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
+/** An application may keep `bytes.buffer`, but a snapshot's part is a view of memory that is freed. */
+function keepable(bytes: Uint8Array): Uint8Array {
+  const fillsBuffer = bytes.length === bytes.buffer.byteLength;
+  return fillsBuffer && !isFreeable(bytes) ? bytes : new Uint8Array(bytes);
 }
 
 async function send<Value>(

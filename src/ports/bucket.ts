@@ -29,7 +29,7 @@ export interface BucketListOptions<Signal = CancelSignal> extends BucketRequestO
 export interface Bucket<Signal = CancelSignal> {
   /** Resolves to undefined only if the object does not exist. */
   get(key: string, options?: BucketRequestOptions<Signal>): Promise<BucketObject | undefined>;
-  /** Creates or overwrites an object. Never used on a key that `swap` writes. */
+  /** Creates or overwrites an object. Never used on a key that `swap` writes. `bytes` may be freed once it resolves. */
   put(key: string, bytes: Uint8Array, options?: BucketRequestOptions<Signal>): Promise<void>;
   /**
    * Writes an object atomically if it has the `expected` version, or, for undefined, if it does not

@@ -1,4 +1,5 @@
 /** Snapshots: uploading their parts, and the JSON manifest that completes them. */
+import { freeableBytes } from '../../base/freeable-bytes.ts';
 import { hexOf } from '../../base/hex.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
@@ -54,7 +55,7 @@ export async function uploadParts(
 ): Promise<Pick<Manifest, 'parts' | 'sizeBytes'>> {
   const { objects, end } = parent.scope();
   const pending: Promise<void>[] = [];
-  let buffer = new Uint8Array(bufferBytes);
+  let buffer = freeableBytes(bufferBytes);
   let length = 0;
   let parts = 0;
   let sizeBytes = 0;
@@ -72,7 +73,7 @@ export async function uploadParts(
         if (length === partBytes) {
           send();
           if (pending.length >= uploadsAtOnce) await pending.shift();
-          buffer = new Uint8Array(bufferBytes);
+          buffer = freeableBytes(bufferBytes);
           length = 0;
         }
         const piece = bytes.subarray(at, at + partBytes - length);

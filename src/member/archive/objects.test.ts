@@ -1,6 +1,7 @@
 import { expect, vi } from 'vitest';
 import { fails, textOf } from '../../../test/cluster/unit/patterns.ts';
 import { cases, hang, test } from '../../../test/cluster/unit/rig.ts';
+import { partKey } from './archive.ts';
 import { uploadParts } from './manifest.ts';
 import { Objects, prefetched } from './objects.ts';
 
@@ -97,6 +98,22 @@ cases<[keys: string[]]>(
     }
   },
 );
+
+test('a part is freed once it is stored, unless an earlier attempt may still read it', async (rig) => {
+  const archive = rig.archive();
+  const put = vi.spyOn(archive.bucket, 'put');
+  const objects = new Objects(archive);
+  async function* stream() {
+    yield Uint8Array.of(1, 2, 3);
+  }
+  await uploadParts(objects, 'u', stream());
+  expect(put.mock.lastCall![1].buffer.byteLength).toBe(0);
+  expect(await objects.read(partKey('u', 0), ({ content }) => [...content])).toEqual([1, 2, 3]);
+
+  put.mockImplementationOnce(() => new Promise(() => {}));
+  await uploadParts(objects, 'v', stream());
+  expect(put.mock.calls[1]![1].length).toBeGreaterThan(3);
+});
 
 test('a stream is cut into parts of 4 MiB, of which three are in flight', async (rig) => {
   const parts: [key: string, mebibytes: number, atMs: number][] = [];

@@ -5,6 +5,7 @@
 
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { freeBytes } from '../../base/freeable-bytes.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketRequestOptions } from '../../ports/bucket.ts';
@@ -85,11 +86,17 @@ export class Objects {
     return parsed(path, () => decode(opened));
   }
 
-  /** @param into as in {@link encodeObject}. The bucket may keep it, so it cannot be reused. */
+  /** @param into as in {@link encodeObject}. It is freed afterwards, if it is freeable. */
   async put(key: string, content: Uint8Array, into?: Uint8Array): Promise<void> {
     const path = this.#root + key;
     const bytes = await encodeObject(this.archive, path, content, into);
-    await this.#upload(path, bytes, (options) => this.archive.bucket.put(path, bytes, options));
+    let attempts = 0;
+    await this.#upload(path, bytes, (options) => {
+      attempts++;
+      return this.archive.bucket.put(path, bytes, options);
+    });
+    // An attempt that timed out may still be reading the bytes, and would store a truncated object.
+    if (into !== undefined && attempts === 1) freeBytes(into);
   }
 
   /** Returns false if the object exists, which may be the result of an earlier attempt. */
