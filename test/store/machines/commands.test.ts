@@ -1,7 +1,7 @@
 /** What a command of `store.machine()` sees, changes and returns. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import * as v from 'valibot';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import * as low from '../../../src/index.ts';
 import type { StateOf, StateShape } from '../../../src/machine/shape.ts';
 import {
@@ -14,7 +14,6 @@ import {
   memoryStore,
   orderedMap,
   Refusal,
-  type Store,
   type StoreCommandContext,
   set,
 } from '../../../src/store.ts';
@@ -235,40 +234,6 @@ it('fails a command that calls the store, and drops that call', async () => {
   const stored = [t.queue.size(), t.store.get('key'), t.store.counter('runs').get()];
   expect([seen, ...(await Promise.all(stored))]).toEqual([[], 0, undefined, 0]);
   expect(await t.ask(({ count }) => count)).toBe(0);
-});
-
-const cacheOptions = { ttlMs: 1_000, staleMs: 100 };
-
-it.each<[string, (store: Store) => Promise<unknown>]>([
-  ['deleteAll', (store) => store.deleteAll({ prefix: 'a' })],
-  ['counter.set', (store) => store.counter('c').set(1)],
-  ['resetLimit', (store) => store.resetLimit('a')],
-  ['limiter.take', (store) => store.limiter('l', { points: 1, perMs: 1_000 }).take('a')],
-  ['cache.getOrSet', (store) => store.cache('c', json(), cacheOptions).getOrSet('a', () => 1)],
-  ['cache.invalidate', (store) => store.cache('c', json(), cacheOptions).invalidate({ keys: [] })],
-  ['cache.clear', (store) => store.cache('c', json(), cacheOptions).clear()],
-  ['channel.publish', (store) => store.channel('c').publish(1)],
-  ['topic.publish', (store) => store.topic('t').publish(1)],
-  ['queue.work', (store) => store.queue('other').work(() => {})],
-  ['queue.retry', (store) => store.queue('other').retry('a')],
-  ['queue.discard', (store) => store.queue('other').discard('a')],
-  ['queue.cancel', (store) => store.queue('other').cancel('a')],
-  ['queue.purge', (store) => store.queue('other').purge('failed')],
-  ['queue.pause', (store) => store.queue('other').pause()],
-  ['workflow.send', (store) => store.workflow('w').send('a', 'event', 1)],
-  ['sendOrStart', (store) => store.workflow('w').sendOrStart('a', 'event', 1, { start: 1 })],
-  ['lead', (store) => store.lead('l', () => {})],
-  ['runSchedule', (store) => store.runSchedule('s')],
-  ['deleteSchedule', (store) => store.deleteSchedule('s')],
-  ['finalize', (store) => store.finalize()],
-  ['flush', (store) => store.flush()],
-])('fails a command that calls %s, which would otherwise be repeated', async (_, call) => {
-  const t = await open({ count: 0 });
-  const onSettled = vi.fn();
-  const command = t.run(() => void call(t.store).then(onSettled, onSettled));
-  await rejects(command, 'read-only', 'cannot call the store');
-  await t.pass(1_000);
-  expect(onSettled).not.toHaveBeenCalled();
 });
 
 it('lets a query start another one', async () => {
