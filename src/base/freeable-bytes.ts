@@ -2,6 +2,8 @@
 /**
  * Large buffers that go back to the system as soon as they are done. An ordinary one waits for a full
  * garbage collection, and glibc then keeps its memory.
+ *
+ * Keep them out of hot code: V8 compiles a function that has read a resizable buffer less well from then on.
  */
 
 export function freeableBytes(length: number): Uint8Array {

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { viewOf, xxhash32, xxhash32Of } from './xxhash32.ts';
+import { freeableBytes } from './freeable-bytes.ts';
+import { viewOf, xxhash32, xxhash32Of, xxhash32OfResizable } from './xxhash32.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -39,3 +40,12 @@ test('a flipped bit changes the hash', () => {
     }),
   );
 });
+
+test.each([0, 1, 15, 16, 17, 16_383, 16_384, 16_385, 16_400, 32_768, 100_003])(
+  'a resizable buffer of %i bytes has the hash of its copy',
+  (length) => {
+    const content = freeableBytes(length + 3).subarray(3);
+    for (let at = 0; at < length; at++) content[at] = Math.imul(at + 1, 0x9e3779b1) >>> 24;
+    expect(xxhash32OfResizable(content)).toBe(xxhash32Of(content.slice()));
+  },
+);

@@ -13,29 +13,79 @@ const prime3 = 0xc2b2ae3d | 0;
 const prime4 = 0x27d4eb2f | 0;
 const prime5 = 0x165667b1 | 0;
 
+const stripeBytes = 16;
+const windowBytes = 16 * 2 ** 10;
+/** The state of the hash that is being computed. */
+const lanes = new Int32Array(4);
+
 /** The XXH32, with seed 0, of the bytes `start … end − 1` of `view`: 0 … 2^32 − 1. */
 export function xxhash32(view: DataView, start: number, end: number): number {
-  const length = end - start;
-  let at = start;
-  let hash = prime5;
-  if (length >= 16) {
-    let lane1 = (prime1 + prime2) | 0;
-    let lane2 = prime2;
-    let lane3 = 0;
-    let lane4 = -prime1 | 0;
-    for (const last = end - 16; at <= last; at += 16) {
-      lane1 = (lane1 + Math.imul(view.getInt32(at, true), prime2)) | 0;
-      lane1 = Math.imul((lane1 << 13) | (lane1 >>> 19), prime1);
-      lane2 = (lane2 + Math.imul(view.getInt32(at + 4, true), prime2)) | 0;
-      lane2 = Math.imul((lane2 << 13) | (lane2 >>> 19), prime1);
-      lane3 = (lane3 + Math.imul(view.getInt32(at + 8, true), prime2)) | 0;
-      lane3 = Math.imul((lane3 << 13) | (lane3 >>> 19), prime1);
-      lane4 = (lane4 + Math.imul(view.getInt32(at + 12, true), prime2)) | 0;
-      lane4 = Math.imul((lane4 << 13) | (lane4 >>> 19), prime1);
-    }
-    hash = ((lane1 << 1) | (lane1 >>> 31)) + ((lane2 << 7) | (lane2 >>> 25));
-    hash += ((lane3 << 12) | (lane3 >>> 20)) + ((lane4 << 18) | (lane4 >>> 14));
+  resetLanes();
+  return finish(view, mixStripes(view, start, end), end, end - start);
+}
+
+/**
+ * Like {@link xxhash32Of}, for a resizable buffer. V8 reads those several times slower, and code that has
+ * read one stays slow for all buffers. So this hashes a copy, one window at a time.
+ */
+export function xxhash32OfResizable(bytes: Uint8Array): number {
+  const window = new Uint8Array(Math.min(bytes.length, windowBytes));
+  const view = viewOf(window);
+  resetLanes();
+  for (let from = 0; ; from += windowBytes) {
+    const piece = bytes.subarray(from, from + windowBytes);
+    window.set(piece);
+    const rest = mixStripes(view, 0, piece.length);
+    if (piece.length < windowBytes) return finish(view, rest, piece.length, bytes.length);
   }
+}
+
+function resetLanes(): void {
+  lanes[0] = prime1 + prime2;
+  lanes[1] = prime2;
+  lanes[2] = 0;
+  lanes[3] = -prime1;
+}
+
+/** Returns the position after the last whole stripe. */
+function mixStripes(view: DataView, start: number, end: number): number {
+  let lane1 = lanes[0]!;
+  let lane2 = lanes[1]!;
+  let lane3 = lanes[2]!;
+  let lane4 = lanes[3]!;
+  let at = start;
+  for (const last = end - stripeBytes; at <= last; at += stripeBytes) {
+    lane1 = (lane1 + Math.imul(view.getInt32(at, true), prime2)) | 0;
+    lane1 = Math.imul((lane1 << 13) | (lane1 >>> 19), prime1);
+    lane2 = (lane2 + Math.imul(view.getInt32(at + 4, true), prime2)) | 0;
+    lane2 = Math.imul((lane2 << 13) | (lane2 >>> 19), prime1);
+    lane3 = (lane3 + Math.imul(view.getInt32(at + 8, true), prime2)) | 0;
+    lane3 = Math.imul((lane3 << 13) | (lane3 >>> 19), prime1);
+    lane4 = (lane4 + Math.imul(view.getInt32(at + 12, true), prime2)) | 0;
+    lane4 = Math.imul((lane4 << 13) | (lane4 >>> 19), prime1);
+  }
+  lanes[0] = lane1;
+  lanes[1] = lane2;
+  lanes[2] = lane3;
+  lanes[3] = lane4;
+  return at;
+}
+
+function rotatedLane(lane: number, bits: number): number {
+  return (lanes[lane]! << bits) | (lanes[lane]! >>> (32 - bits));
+}
+
+/**
+ * Merges the lanes with the bytes after the last stripe, `rest … end − 1`.
+ *
+ * @param length of the whole input
+ */
+function finish(view: DataView, rest: number, end: number, length: number): number {
+  let at = rest;
+  let hash =
+    length < stripeBytes
+      ? prime5
+      : rotatedLane(0, 1) + rotatedLane(1, 7) + rotatedLane(2, 12) + rotatedLane(3, 18);
   hash = (hash + length) | 0;
   for (; at + 4 <= end; at += 4) {
     hash = (hash + Math.imul(view.getInt32(at, true), prime3)) | 0;

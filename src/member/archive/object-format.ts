@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32, writeUint32 } from '../../base/fixed-numbers.ts';
 import { hexOf } from '../../base/hex.ts';
-import { xxhash32Of } from '../../base/xxhash32.ts';
+import { xxhash32Of, xxhash32OfResizable } from '../../base/xxhash32.ts';
 import { aesGcmNonceBytes } from '../../ports/crypto.ts';
 import { settled } from '../../ports/settled.ts';
 import type { Archive } from './archive.ts';
@@ -96,7 +96,10 @@ export async function encodeObject(
   // The body moves first, because the head may overwrite its old place.
   bytes.set(body, head.length);
   bytes.set(head);
-  writeUint32(bytes, end, xxhash32Of(bytes.subarray(0, end)));
+  // `into` may be resizable, which would slow `writeUint32` down for its other callers too.
+  const checksum = new Uint8Array(checksumBytes);
+  writeUint32(checksum, 0, xxhash32OfResizable(bytes.subarray(0, end)));
+  bytes.set(checksum, end);
   return bytes;
 }
 

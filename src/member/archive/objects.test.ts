@@ -115,6 +115,19 @@ test('a part is freed once it is stored, unless an earlier attempt may still rea
   expect(put.mock.calls[1]![1].length).toBeGreaterThan(3);
 });
 
+test('the shared checksum code reads no resizable buffer, which would slow it down for good', async (rig) => {
+  const getInt32 = vi.spyOn(DataView.prototype, 'getInt32');
+  async function* stream() {
+    yield new Uint8Array(100);
+  }
+  await uploadParts(new Objects(rig.archive()), 'u', stream());
+  const views = [...getInt32.mock.contexts] as DataView[];
+  getInt32.mockRestore();
+  expect(new Set(views.map(({ buffer }) => (buffer as ArrayBuffer).resizable))).toEqual(
+    new Set([false]),
+  );
+});
+
 test('a stream is cut into parts of 4 MiB, of which three are in flight', async (rig) => {
   const parts: [key: string, mebibytes: number, atMs: number][] = [];
   vi.spyOn(Objects.prototype, 'put').mockImplementation((key, { length, buffer }, into) => {
