@@ -1,4 +1,4 @@
-/** Like `store-calls.soak.test.ts`, for jobs that an idle worker picks up one at a time. */
+/** Like `store-calls.soak.test.ts`, for jobs and workflow runs that an idle worker picks up one at a time. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ const built = new URL('../../dist/src/store.js', import.meta.url).href;
 const program = `
   import { setImmediate as nextTurn } from 'node:timers/promises';
   import { getHeapSpaceStatistics } from 'node:v8';
-  const [built, dataDir, port] = process.argv.slice(1);
+  const [built, dataDir, kind, port] = process.argv.slice(1);
   const { openStore } = await import(built);
   const peers = [{ name: 'a', address: '127.0.0.1:' + port }];
   const store = await openStore({ name: 'a', peers, dataDir, timeoutMs: 60_000 });
@@ -22,9 +22,13 @@ const program = `
   const backlog = store.queue('backlog');
   for (let round = 0; round < 20; round++)
     await Promise.all(Array.from({ length: 500 }, () => backlog.push(value)));
-  const queue = store.queue('jobs');
+  const queue = store[kind]('jobs');
   let onJob;
-  const working = queue.work(() => onJob());
+  const withSteps = async (_, run) => {
+    await run.step('first', () => 1);
+    await run.step('second', () => onJob());
+  };
+  const working = queue.work(kind === 'queue' ? () => onJob() : withSteps);
   const used = () => {
     for (let round = 0; round < 3; round++) gc({ type: 'minor' });
     const old = getHeapSpaceStatistics().find((space) => space.space_name === 'old_space');
@@ -45,18 +49,22 @@ const program = `
   await store.close();
   await working;`;
 
-test('jobs leave little in the old generation, even after a backlog', async () => {
+// After the burst of pushes, later V8 versions also allocate parts of each call in the old generation.
+const isNode20 = process.versions.node.startsWith('20.');
+
+test.each([
+  ['queue', isNode20 ? 1_800 : 2_800],
+  ['workflow', 12_000],
+])('jobs of a %s leave little in the old generation after a backlog', async (kind, bytesMax) => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-memory-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const young = ['--min-semi-space-size=32', '--max-semi-space-size=32'];
   const noFullCollection = ['--initial-old-space-size=1000', '--no-incremental-marking'];
   const flags = [...young, ...noFullCollection, '--expose-gc', '--input-type=module'];
-  const args = [...flags, '--eval', program, built, folder, ...(await freePorts(1)).map(String)];
+  const [port] = await freePorts(1);
+  const args = [...flags, '--eval', program, built, folder, kind, String(port)];
   const { stdout } = await promisify(execFile)(process.execPath, args);
-  // After the burst of pushes, later V8 versions also allocate parts of each call in the old generation.
-  const bytesMax = process.versions.node.startsWith('20.') ? 1_800 : 2_800;
-  // Compiling and flushing add to some periods.
-  const least = Math.min(...(JSON.parse(stdout) as number[]));
-  expect(least, stdout).toBeGreaterThan(0);
+  // Compiling and flushing add to some periods, and one that frees the backlog's buffers shows nothing.
+  const least = Math.min(...(JSON.parse(stdout) as number[]).filter((bytes) => bytes > 0));
   expect(least, stdout).toBeLessThan(bytesMax);
 });

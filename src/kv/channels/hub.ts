@@ -7,6 +7,7 @@ import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { ownFields } from '../../base/prototypes.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { type Random, randomId } from '../../ports/random.ts';
 import { after } from '../../ports/sleep.ts';
@@ -211,13 +212,13 @@ export class ChannelHub {
     return new Promise<Uint8Array>((resolve) => {
       const cancel = after(this.#host.clock, waitMs, endWait);
       const unlisten = whenFired([signal], endWait);
-      session.respond = (response) => {
+      session.respond = shortLived((response) => {
         cancel();
         unlisten();
         session.respond = undefined;
         this.#due.delete(session);
         resolve(response);
-      };
+      });
       if (!session.queue.isEmpty) this.#due.add(session);
     });
   }
@@ -239,11 +240,11 @@ export class ChannelHub {
         session.acknowledge!();
         this.#serve();
       });
-      session.acknowledge = () => {
+      session.acknowledge = shortLived(() => {
         cancel();
         session.acknowledge = undefined;
         this.#inFlightBytes -= bytes;
-      };
+      });
       session.pages++;
       session.respond!(encodePacket(session.lastPage));
       session.dropped = 0;

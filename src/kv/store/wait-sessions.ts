@@ -6,6 +6,7 @@ import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { ChurnMap, renewed } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import {
@@ -124,12 +125,10 @@ class WaitSession {
     if (!isLatest) return Promise.resolve(encodeWaits({ ended: [], failed: [] }));
     return new Promise((resolve) => {
       let unlisten: Cancel = () => {};
-      // Assigned directly to a property, it would keep every response until a full collection.
-      const held = (response: Uint8Array): void => {
+      this.#held = shortLived((response) => {
         unlisten();
         resolve(response);
-      };
-      this.#held = held;
+      });
       if (waitMs === 0 || this.#hasNews()) return this.#respond();
       this.#cancelTimer();
       this.#cancelTimer = this.#clock.after(waitMs, () => this.#respond());

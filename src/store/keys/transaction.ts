@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { latin1 } from '../../base/latin1.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
@@ -130,10 +131,10 @@ export async function transact<Value, Given, Result>(
     for (let runs = 1; ; runs++) {
       if (deadline.over !== undefined) await deadline.fail();
       const attempt = new Attempt(core, limits, hold);
-      hold.evict = (error) => {
+      hold.evict = shortLived((error) => {
         attempt.writes.clear();
         deadline.abort(error);
-      };
+      });
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
       // An asynchronous value may have been rejected since the callback ended.
       hold.throwIfRejected();

@@ -1,5 +1,6 @@
 /** One call of a command, from its admission to its outcome. */
 import { QuorateError } from '../../base/errors.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
 import { refusalFrom } from '../../machine/answer.ts';
 import { thawValue } from '../../machine/frozen-value.ts';
@@ -80,7 +81,7 @@ export class CommandCall extends StoreCall {
   #run({ pendingBytes }: Core, batch: Batch, context: CommandRun): Outcome {
     const { state, handler, input } = this.init;
     const scope: Scope = { copy: batch.copy, batch, fault: undefined };
-    pendingBytes.intercept = () => rejectStoreCall(scope);
+    pendingBytes.intercept = shortLived(() => rejectStoreCall(scope));
     try {
       const value = state.run(scope, () => handler(state.fields, decodeValue(input[0]), context));
       return { ok: true, value };

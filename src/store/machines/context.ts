@@ -1,5 +1,6 @@
 /** The context of one run of a command. */
 import { QuorateError } from '../../base/errors.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { type MachineRandom, randomUlid } from '../../machine/context.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
@@ -40,11 +41,11 @@ export class CommandRun implements StoreCommandContext {
   get writes(): Writes<string> {
     if (this.#writes !== undefined) return this.#writes;
     this.#buffer = new WriteBuffer(this.#core);
-    this.#buffer.onWrite = () => {
+    this.#buffer.onWrite = shortLived(() => {
       if (!this.#hasEnded) return;
       const text = '`writes` was used after its command had returned: do not await in a command';
       throw new QuorateError('read-only', text);
-    };
+    });
     this.#writes = this.#buffer.root();
     return this.#writes;
   }

@@ -1,5 +1,6 @@
 /** One call of a queue's handler. It belongs to one attempt, unless its run stays in memory between them. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
 import type { ItemRun } from '../items/item-run.ts';
@@ -33,8 +34,9 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   constructor(host: Host) {
     this.host = host;
     this.writes = new WriteBuffer(host.context.core, 2);
-    this.writes.origin = () =>
-      originOf(this.host, `writes/${this.steps?.context.branch.path ?? ''}`);
+    this.writes.origin = shortLived(() =>
+      originOf(this.host, `writes/${this.steps?.context.branch.path ?? ''}`),
+    );
   }
 
   get info(): AttemptInfo {
@@ -46,9 +48,9 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     if (this.#hasReturned) this.#warnAboutLostWork();
     if (this.steps !== undefined) return this.steps;
     const steps = new StepRunner(this.host);
-    this.writes.onWrite = () => {
+    this.writes.onWrite = shortLived(() => {
       if (steps.context.step !== undefined) warnAbout(this.host.context, 'runWritesInStep');
-    };
+    });
     this.steps = steps;
     return steps;
   }

@@ -6,6 +6,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/branch-rules.ts';
 import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
 import { whenStopped } from '../../primitives/queue/wind-down.ts';
@@ -85,9 +86,10 @@ class Race {
         : [];
     if (strays.length > 0 && patches.putBack()) return;
     for (const step of strays) history.skip(call, step);
-    call.outcome = () => this.#outcome();
-    call.unread = (leaving) =>
-      this.#unfollowed([...this.#branches.values()].filter((branch) => !leaving?.isWithin(branch)));
+    call.outcome = shortLived(() => this.#outcome());
+    call.unread = shortLived((leaving) =>
+      this.#unfollowed([...this.#branches.values()].filter((branch) => !leaving?.isWithin(branch))),
+    );
     for (const [key, work] of entries) {
       const branch = this.#branches.get(key)!;
       const start = () => this.#returned.set(branch, work()).get(branch);

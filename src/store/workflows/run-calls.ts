@@ -1,6 +1,7 @@
 /** The durable calls of a handler's `run`: each validates its arguments, and says how the call runs. */
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { recordPatch } from '../../primitives/queue/branch-rules.ts';
 import type { ItemOptions } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
@@ -23,34 +24,39 @@ export function addCalls(
   context: QueueContext,
   runner: Runner,
 ): void {
-  run.step = (name: string, work: StepWork, options?: StepOptions) =>
-    runner().perform('step', name, () => planStep(runner(), work, options));
-  run.sleep = (name: string, durationMs: number) =>
-    runner().perform('sleep', name, () => planPause(runner(), sleepMsOf(durationMs)));
-  run.waitFor = (name: string, options: { readonly timeoutMs?: number } = {}) =>
+  run.step = shortLived((name: string, work: StepWork, options?: StepOptions) =>
+    runner().perform('step', name, () => planStep(runner(), work, options)),
+  );
+  run.sleep = shortLived((name: string, durationMs: number) =>
+    runner().perform('sleep', name, () => planPause(runner(), sleepMsOf(durationMs))),
+  );
+  run.waitFor = shortLived((name: string, options: { readonly timeoutMs?: number } = {}) =>
     runner().perform('wait', name, () =>
       planPause(runner(), waitMsOf(options, context.core.isStrict)),
-    );
+    ),
+  );
   if (context.workflow === undefined) return;
-  run.sleepUntil = (name: string, date: Date | string | number) =>
+  run.sleepUntil = shortLived((name: string, date: Date | string | number) =>
     runner().perform('date', name, () =>
       planPause(runner(), sleepMsOf(timeMsOf(date) - context.core.clock.wallMs())),
-    );
-  run.invoke = (
-    name: string,
-    queue: PushTarget<unknown>,
-    value: unknown,
-    options: ItemOptions = {},
-  ) => runner().perform('child', name, () => planChild(runner(), queue, value, options));
-  run.race = (name: string, branches: Record<string, () => unknown>) =>
-    runner().perform('race', name, () => planRace(runner(), branches));
-  run.map = (name: string, items: Iterable<unknown>, work: () => unknown, options?: MapOptions) =>
-    runner().perform('map', name, () => planMap(runner(), items, work, options));
-  run.patched = (name: string) => patched(runner(), name);
-  run.continueAsNew = (value: unknown) => {
+    ),
+  );
+  run.invoke = shortLived(
+    (name: string, queue: PushTarget<unknown>, value: unknown, options: ItemOptions = {}) =>
+      runner().perform('child', name, () => planChild(runner(), queue, value, options)),
+  );
+  run.race = shortLived((name: string, branches: Record<string, () => unknown>) =>
+    runner().perform('race', name, () => planRace(runner(), branches)),
+  );
+  run.map = shortLived(
+    (name: string, items: Iterable<unknown>, work: () => unknown, options?: MapOptions) =>
+      runner().perform('map', name, () => planMap(runner(), items, work, options)),
+  );
+  run.patched = shortLived((name: string) => patched(runner(), name));
+  run.continueAsNew = shortLived((value: unknown) => {
     void continueAsNew(runner(), value);
     return new Promise(() => {});
-  };
+  });
 }
 
 function planStep(runner: StepRunner, work: StepWork, options: StepOptions | undefined): Plan {

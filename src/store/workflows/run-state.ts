@@ -1,5 +1,6 @@
 /** The lifecycle of one execution: when it suspends, hands over, halts or ends. */
 import { CancelController } from '../../base/cancel-signal.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import { releasedLimits } from '../../primitives/queue/journal.ts';
@@ -211,10 +212,10 @@ export class RunState {
       else if (phase.name !== 'closing') resolve();
       else {
         const { onIdle } = phase;
-        phase.onIdle = () => {
+        phase.onIdle = shortLived(() => {
           onIdle();
           resolve();
-        };
+        });
       }
       this.check();
     });
@@ -257,9 +258,9 @@ export class RunState {
     if (lingerMs > 0) this.#cancelIdle = after(clock, lingerMs, () => this.#suspend(idleMs));
     else {
       let isWanted = true;
-      this.#cancelIdle = () => {
+      this.#cancelIdle = shortLived(() => {
         isWanted = false;
-      };
+      });
       clock.endOfTurn(() => isWanted && this.#suspend(idleMs));
     }
   }

@@ -1,6 +1,7 @@
 /** Runs the callbacks of steps, with their signals and timeouts. */
 
 import { QuorateError } from '../../base/errors.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import { keyOf, type StepRef } from '../../primitives/queue/step-record.ts';
@@ -156,7 +157,7 @@ export class StepCallbacks {
         endIo?.();
         callContexts.release(attempt);
         if (attempt.cutOff === undefined)
-          buffer.onWrite = () => warnAbout(host.context, 'lateStepWrites');
+          buffer.onWrite = shortLived(() => warnAbout(host.context, 'lateStepWrites'));
         if (this.#running.get(call) === running) this.#running.delete(call);
         this.#postponing.delete(running);
         if (this.#stray && running.number <= this.#stray.number)
@@ -192,7 +193,7 @@ export class StepCallbacks {
         arm();
         // Outside the step's context, or a virtual clock would take the step to be waiting for this timer.
         if (policy.isRenewable)
-          running.renew = () => callContexts.run(attempt, { branch: call.branch }, arm);
+          running.renew = shortLived(() => callContexts.run(attempt, { branch: call.branch }, arm));
         host.keepClaim();
       }
       this.#onStart();

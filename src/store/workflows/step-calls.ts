@@ -1,6 +1,7 @@
 /** The work behind one call of a handler: running a step's attempt, and recording its outcome. */
 
 import { QuorateError } from '../../base/errors.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
 import { recordResult, recordStep, rivalsMax } from '../../primitives/queue/steps.ts';
 import type { LateStep } from '../../primitives/queue/wind-down.ts';
@@ -201,7 +202,7 @@ export class StepCalls {
 
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
     const buffer = new WriteBuffer(this.#link.host.context.core);
-    buffer.origin = () => this.#originOf(call);
+    buffer.origin = shortLived(() => this.#originOf(call));
     return { call, number, policy, buffer, usesContext: false };
   }
 

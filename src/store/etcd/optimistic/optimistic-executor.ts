@@ -5,6 +5,7 @@
 
 import { CancelController } from '../../../base/cancel-signal.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { shortLived } from '../../../base/short-lived.ts';
 import { deleteRequest, putRequest, txnRequest } from '../../../mvcc/make-request.ts';
 import type { RangeRequest, RangeResponse, TxnOperation } from '../../../mvcc/request.ts';
 import { endOfTurn } from '../../../ports/sleep.ts';
@@ -68,13 +69,11 @@ export class OptimisticExecutor {
     if (spec === undefined) return void this.#run([call]);
     const lane = this.#lanes.get(spec.name) ?? this.#newLane(spec);
     lane.queue.push(call);
-    // Assigned directly to a property, it would stay in memory until a full collection.
-    const onSettled = (): void => {
+    call.onSettled = shortLived(() => {
       if (2 * ++lane.abandoned < lane.queue.length) return;
       lane.queue = lane.queue.filter(({ settled }) => !settled);
       lane.abandoned = 0;
-    };
-    call.onSettled = onSettled;
+    });
     if (!lane.running) void this.#drain(lane);
   }
 
