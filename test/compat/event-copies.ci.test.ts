@@ -1,7 +1,7 @@
-/** On a server of the previous release with authentication, a sender's role decides whether its events get copies. */
+/** On a server of the previous release with authentication, a sender needs permission for the copies of its events. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Logger, silentLogger } from '../../src/ports/logger.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
 import { rangeRequest } from '../../src/server.ts';
 import { connectStore } from '../../src/store.ts';
 import { startServer } from '../etcd/in-process-server.ts';
@@ -9,7 +9,7 @@ import { patientStore } from '../processes/waiting.ts';
 import { all } from '../store/support/virtual-cluster.ts';
 import { latestRelease, releasedCheckout } from './released.ts';
 
-test('small and large sends commit for every role, with copies if it may write them', async (context) => {
+test('small and large sends commit with their copies, or not at all', async (context) => {
   const checkout = await releasedCheckout(context, latestRelease);
   const released = await import(join(checkout, 'dist/src/server.js'));
   const { server, endpoint, stop } = await startServer([], {}, released);
@@ -24,28 +24,35 @@ test('small and large sends commit for every role, with copies if it may write t
     await kv.roleGrantPermission({ role: name, permission: { type: 'read-write', key, rangeEnd } });
   }
   await kv.authEnable();
-  const warnings: string[] = [];
-  const warn = (_: object, text: string) => void warnings.push(text);
-  const logger: Logger = { ...silentLogger, warn, child: () => logger };
   const login = (name: string) => {
     const user = { name, password: 'test' };
-    const store = connectStore({ ...patientStore, endpoints: endpoint, logger, user });
+    const store = connectStore({
+      ...patientStore,
+      endpoints: endpoint,
+      logger: silentLogger,
+      user,
+    });
     onTestFinished(() => store.close());
     return store;
   };
   const root = login('root');
   const seen: Record<string, unknown> = {};
+  const errors: unknown[] = [];
   for (const name of Object.keys(prefixes)) {
     const store = login(name);
     const flow = store.workflow(name);
     for (const start of [null, 'x'.repeat(1_000_000)])
-      await store.transaction((tx) => {
-        tx.push(flow, start, { id: 'a', ifExists: 'replace-finished' });
-        tx.send(flow, 'a', 'e', 1);
-      });
+      await store
+        .transaction((tx) => {
+          tx.push(flow, start, { id: 'a', ifExists: 'replace-finished' });
+          tx.send(flow, 'a', 'e', 1);
+        })
+        .catch((error) => errors.push(error));
     const copies = await all(root.entries({ prefix: `quorate/unhandled/${name}/` }));
     seen[name] = [(await flow.get('a'))?.events?.length, copies.length];
   }
-  expect(seen).toEqual({ root: [2, 2], wide: [2, 2], narrow: [2, 0] });
-  expect(warnings.at(-1)).toContain('readwrite on the prefix quorate/unhandled/narrow/');
+  expect(seen).toEqual({ root: [2, 2], wide: [2, 2], narrow: [undefined, 0] });
+  const message = expect.stringContaining('readwrite on the prefix quorate/unhandled/narrow/');
+  const denied = { code: 'access-denied', message };
+  expect(errors).toMatchObject([denied, denied]);
 });

@@ -1,9 +1,8 @@
 /**
- * Sends a command with the copies of its events. They must not get a write rejected that 0.6 accepts.
+ * Sends a command with the copies of its events, which may not fit where the command alone does.
  * A rejection applies nothing, so it tries again within the same timeout:
  * 1. If the request is too large, it writes each copy first, on its own.
  * 2. If the request or the inbox has no room for the events' tags, it leaves those out.
- * 3. If that fails too, or the user may not write copies, it sends the command as it was given.
  */
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Changes } from '../../primitives/changes.ts';
@@ -24,8 +23,6 @@ const isRejected = (error: unknown, ...codes: ErrorCode[]): boolean =>
   !mayBeApplied(error) && codes.some((code) => hasCode(error, code));
 
 export class CopiedCommand<Value> {
-  /** The copies have needed writes of their own. */
-  #hasSplit = false;
   readonly #core: Core;
   readonly #command: EventCommand<Value>;
   readonly #copies: readonly Copy[];
@@ -36,23 +33,7 @@ export class CopiedCommand<Value> {
     this.#copies = copies;
   }
 
-  /** Resolves to the reply, and to the rejection of the copies if it had to do without them. */
-  async send(): Promise<{ readonly reply: Reply<Value>; readonly rejection?: unknown }> {
-    try {
-      return { reply: await this.#sendTagged() };
-    } catch (error) {
-      // A copy in a write of its own cannot use the margin of a full store.
-      const isFull = this.#hasSplit && isRejected(error, 'no-space');
-      if (!isFull && !isRejected(error, 'access-denied', ...tooLarge)) throw error;
-      return { reply: await this.#send(this.#command), rejection: error };
-    }
-  }
-
-  #send({ changes, blobs }: Write): Promise<Reply<Value>> {
-    return this.#command.send(changes, blobs);
-  }
-
-  async #sendTagged(): Promise<Reply<Value>> {
+  async send(): Promise<Reply<Value>> {
     const untagged = this.#command.changes.events!;
     const events = [...untagged];
     for (const { event, position } of this.#copies) events[position] = event;
@@ -63,6 +44,10 @@ export class CopiedCommand<Value> {
       // No worker deletes the copy of an event without a tag.
       return this.#sendCopied(untagged);
     }
+  }
+
+  #send({ changes, blobs }: Write): Promise<Reply<Value>> {
+    return this.#command.send(changes, blobs);
   }
 
   async #sendCopied(events: readonly ItemEvent[]): Promise<Reply<Value>> {
@@ -80,7 +65,6 @@ export class CopiedCommand<Value> {
   }
 
   async #sendAfterCopies(given: Write): Promise<Reply<Value>> {
-    this.#hasSplit = true;
     const written: ItemEvent[] = [];
     // Only a rejection, or a reply that a condition has failed, shows that the events were not sent.
     let mayBeSent = false;

@@ -213,7 +213,15 @@ it("copies the events of a handler's writes, beside its other writes", async () 
 
 type Pair = (writes: Writes<string>) => void;
 
-it.each<[string, (store: Store, pair: Pair) => unknown]>([
+const writers: [string, (store: Store, pair: Pair) => unknown][] = [
+  [
+    'a job',
+    (store, pair) => {
+      const jobs = store.queue('jobs');
+      void jobs.work((_, { writes }) => pair(writes));
+      return jobs.push(null);
+    },
+  ],
   ['once', (store, pair) => store.once('o', ({ writes }) => pair(writes))],
   ['a schedule', (store, pair) => store.schedule('s', '1 0 0 * * *', ({ writes }) => pair(writes))],
   [
@@ -234,7 +242,9 @@ it.each<[string, (store: Store, pair: Pair) => unknown]>([
       await (await store.machine('m', machine({ state: {}, commands }))).commands.send();
     },
   ],
-])('copies the events that %s writes', async (_, write) => {
+];
+
+it.each(writers)('copies the events that %s writes', async (_, write) => {
   const t = setUp();
   await write(t.store, (writes) => {
     writes.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
@@ -349,30 +359,128 @@ it('an event that fills the inbox exactly is accepted and copied, and a further 
   expect((await t.copies()).length).toBe(8);
 });
 
-it('a write whose copies are denied commits without them, and names the permission', async () => {
+it('a write whose copies are denied applies nothing, and names the permission', async () => {
   const t = setUp();
   t.inject('write', failing('access-denied'));
-  await t.send(1);
-  expect([(await t.flow.get('ü/a'))?.events?.length, await t.copied()]).toEqual([1, []]);
-  expect(t.cluster.lines[0]!.text).toContain('readwrite on the prefix quorate/unhandled/w/');
+  const error = await rejects(
+    t.send(1),
+    'access-denied',
+    'readwrite on the prefix quorate/unhandled/w/',
+  );
+  expect([error.maybeApplied, await t.flow.get('ü/a')]).toEqual([false, undefined]);
   await t.send(2);
   expect(await t.copied()).toEqual([2]);
 });
 
-it('the copies of ignored events stop at a sixteenth of the quota, until some are deleted', async () => {
-  const t = setUp(once, { quotaBytes: 16 * 100_000 });
-  for (const _ of numbers(30)) await t.send('x'.repeat(10_000));
-  expect((await t.copies()).length).toBeLessThan(13);
-  expect(t.cluster.lines.at(-1)!.text).toContain('have used up their space');
-  await t.pass(2_000);
-  const { length } = await t.copies();
+it.each(['request-too-large', 'message-too-large'] as const)(
+  'an event whose copy fits into no request is rejected with %s',
+  async (code) => {
+    const t = setUp();
+    // With and without a tag: the whole write, the copy alone, and the copy without the payload.
+    t.inject('write', failing(code), 6);
+    await rejects(t.send(1), code);
+    expect([await t.flow.get('ü/a'), await t.copied()]).toEqual([undefined, []]);
+  },
+);
+
+it('in a full store, a completion that has no room for its copies waits for space', async () => {
+  const t = setUp();
+  const jobs = t.store.queue('jobs');
+  let runs = 0;
+  void jobs.work((_, { writes }) => {
+    runs++;
+    t.cluster.setFull(true);
+    writes.push(t.flow, 'x'.repeat(2_000_000), { id: 'a', ifExists: 'replace-finished' });
+    for (const event of numbers(3)) writes.send(t.flow, 'a', 'e', event);
+  });
+  await jobs.push(null);
+  await t.pass(10_000);
+  expect((await t.flow.get('a'))?.state).toBeUndefined();
+  t.cluster.setFull(false);
+  await t.pass(60_000);
+  expect([runs, (await t.flow.get('a'))?.events?.length]).toEqual([1, 3]);
+  expect((await t.copied()).sort()).toEqual([0, 1, 2]);
+});
+
+/** Sends events of a hundredth of the quota, which nothing reads, until one is rejected. */
+async function fillWithCopies() {
+  const t = setUp(undefined, { quotaBytes: 1_000_000 });
+  let accepted = 0;
+  const fill = async () => {
+    for (; accepted < 100; accepted++) await t.send('x'.repeat(10_000));
+  };
+  await rejects(fill(), 'no-space', 'quorate/unhandled/w/');
+  const deleteCopies = () => t.store.deleteAll({ prefix: 'quorate/unhandled/w/' });
+  /** A sender learns of a remedy in the background, so its first send after a pause may still fail. */
+  const sendWithRetry = async (event: unknown) => {
+    await t.pass(5_000);
+    await t.send(event).catch(() => t.pass(100).then(() => t.send(event)));
+  };
+  return { ...t, accepted, deleteCopies, sendWithRetry };
+}
+
+it('warns about many copies, and rejects sends at half of the quota until some are deleted', async () => {
+  const t = await fillWithCopies();
+  expect(t.accepted).toBeGreaterThan(45);
+  expect(t.accepted).toBeLessThan(55);
+  expect((await t.copies()).length).toBe(t.accepted);
+  expect((await t.flow.get('ü/a'))?.events?.length).toBe(t.accepted);
+  expect(t.cluster.lines.filter(({ text }) => text.includes('a sixteenth')).length).toBe(1);
+  await t.deleteCopies();
+  await t.sendWithRetry(1);
+  expect(await t.copied()).toEqual([1]);
+});
+
+it("the manual's recipe, and the window's end, let sends through that the copies had no space for", async () => {
+  const t = await fillWithCopies();
+  await t.flow.purge('waiting');
+  await t.flow.push(null, { id: 'ü/a' });
   await sendAgain(t.store, 'w');
-  expect((await t.copies()).length).toBe(length);
-  for (const { key } of await all(t.store.entries({ prefix: 'quorate/unhandled/' })))
-    await t.store.delete(key);
+  expect((await t.flow.get('ü/a'))?.events?.length).toBe(t.accepted);
+  t.endWindow();
+  await t.sendWithRetry(1);
+  expect((await t.flow.get('ü/a'))?.events?.at(-1)).toMatchObject({ value: 1 });
+});
+
+const handlers = writers.filter(([name]) => name !== 'a machine');
+
+it.each(handlers)('%s runs once, although its copies wait for space', async (_, write) => {
+  const t = await fillWithCopies();
+  let runs = 0;
+  const written = write(t.store, (writes) => {
+    runs++;
+    writes.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+    writes.send(t.flow, 'a', 'e', 1);
+  });
   await t.pass(5_000);
-  for (const event of [1, 2]) await t.send(event);
-  expect(await t.copied()).toEqual([2]);
+  expect(await t.flow.get('a')).toBeUndefined();
+  await t.deleteCopies();
+  await t.within(60_000, Promise.resolve(written));
+  expect([runs, (await t.flow.get('a'))?.events?.length, await t.copied()]).toEqual([1, 1, [1]]);
+});
+
+it("a machine's command fails alone if its copy has no space", async () => {
+  const t = await fillWithCopies();
+  const commands = {
+    add(state: { count: number }, sends: boolean, { writes }: { writes: Writes<string> }) {
+      state.count++;
+      if (!sends) return;
+      writes.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+      writes.send(t.flow, 'a', 'e', 1);
+    },
+  };
+  const counter = await t.store.machine('m', machine({ state: { count: 0 }, commands }));
+  const calls = [false, true, false].map((sends) => counter.commands.add(sends));
+  const outcomes = calls.map((call) => call.catch(({ code }) => code));
+  expect(await t.within(1_000, Promise.all(outcomes))).toEqual([undefined, 'no-space', undefined]);
+});
+
+it("a large copy does not make the other senders' small ones count as large", async () => {
+  const t = setUp(undefined, { quotaBytes: 1_000_000 });
+  for (const at of numbers(20)) await t.other.put(`quorate/unhandled/w/${at}`, '{}');
+  await t.send('x'.repeat(100_000));
+  for (const event of numbers(3)) await t.send(event);
+  expect((await t.flow.get('ü/a'))?.events?.length).toBe(4);
 });
 
 it('a run ends once its journal can be read again', async () => {
