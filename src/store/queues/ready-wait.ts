@@ -12,8 +12,11 @@ import type { Rule } from '../../primitives/view.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { PushListener } from './idle-workers.ts';
 
+/** `push` is one from the same store, which then carries the worker's claim. */
+export type WakeUp = 'push' | 'other';
+
 interface Waiter {
-  resolve(): void;
+  resolve(cause: WakeUp): void;
   reject(error: unknown): void;
 }
 
@@ -39,10 +42,10 @@ export class ReadyWait implements PushListener {
   }
 
   /** Resolves when a claim may succeed, or the worker quits. */
-  async wait(): Promise<void> {
-    if (this.#quit.aborted) return;
+  async wait(): Promise<WakeUp> {
+    if (this.#quit.aborted) return 'other';
     if (this.#poll === undefined) this.#open();
-    await new Promise<void>((resolve, reject) => {
+    return await new Promise<WakeUp>((resolve, reject) => {
       this.#waiter = { resolve, reject };
     });
   }
@@ -52,7 +55,7 @@ export class ReadyWait implements PushListener {
     if (this.#waiter !== undefined) {
       this.#spareSlots = this.#idleSlots();
       if (this.#spareSlots <= 0) return false;
-      this.#waiter.resolve();
+      this.#waiter.resolve('push');
       this.#waiter = undefined;
     }
     if (this.#spareSlots-- > 0) return true;
@@ -61,7 +64,7 @@ export class ReadyWait implements PushListener {
   }
 
   withdraw(): void {
-    this.#close()?.resolve();
+    this.#close()?.resolve('other');
   }
 
   #open(): void {
@@ -76,7 +79,7 @@ export class ReadyWait implements PushListener {
     const ready = [until(whenReady, queue)];
     if (version !== undefined) ready.push(until(whenLaneReady, { queue, version }));
     Promise.race(ready).then(
-      () => poll.aborted || this.#close()?.resolve(),
+      () => poll.aborted || this.#close()?.resolve('other'),
       (error: unknown) => poll.aborted || this.#close()?.reject(error),
     );
   }

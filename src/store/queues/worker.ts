@@ -60,6 +60,8 @@ export class Worker implements AttemptOwner {
   #isolation: number = isolations.none;
   /** How strictly the queue's next item must run alone, as one of `isolations`. */
   #needed: number = isolations.none;
+  /** Whether the next claim travels with a push from this store. */
+  #followsPush = false;
   #featureCheckAtMs: number;
   #session: Session | undefined;
   #unlistenSession = (): void => {};
@@ -183,7 +185,7 @@ export class Worker implements AttemptOwner {
     } else if (suspects !== undefined && isolation === isolations.none) return;
     else if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
     else if (drained && reply.value.cancelled === undefined) await this.#scan.whenReady(reply);
-    else if (drained) await this.#ready.wait();
+    else if (drained) this.#followsPush = (await this.#ready.wait()) === 'push';
   }
 
   #takesTurns(): boolean {
@@ -254,10 +256,16 @@ export class Worker implements AttemptOwner {
         isCurrent && (workflow || policy.crashes) ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
     };
+    const limits = { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY };
+    const followsPush = this.#followsPush;
+    this.#followsPush = false;
     try {
-      const reply = await core.executor.run(claimItems, args, {
-        signal: session.lost,
-        timeoutMs: Number.POSITIVE_INFINITY,
+      const reply = await new Promise<Reply<Claimed>>((settle, reject) => {
+        // The pushing code continues first, because it may prepare for the item once it has the id.
+        // Scheduling this before it continues lets its next calls share a batch with the handler's.
+        const settleLater = (reply: Reply<Claimed>) => core.clock.endOfTurn(() => settle(reply));
+        const resolve = followsPush ? settleLater : settle;
+        core.executor.send(claimItems, args, limits, [], { resolve, reject });
       });
       this.#scan.observe(reply);
       if (reply.value.grants.length > 0 && core.claimFlushes.mayBeNeeded(reply.revision))

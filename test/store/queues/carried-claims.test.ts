@@ -24,14 +24,14 @@ async function idle(options: QueueOptions = {}, { concurrency = 1, handlerMs = 0
   return { ...t, remote, workRemotely, stop, working, writes };
 }
 
-describe('the claim shares the request of', () => {
-  type Rig = Awaited<ReturnType<typeof idle>>;
-  const pushing = ({ queue }: Rig) =>
-    machine({
-      state: { count: 0 },
-      commands: { add: (_state, _input: undefined, { writes }) => void writes.push(queue, 0) },
-    });
+type Rig = Awaited<ReturnType<typeof idle>>;
+const pushing = ({ queue }: Rig) =>
+  machine({
+    state: { count: 0 },
+    commands: { add: (_state, _input: undefined, { writes }) => void writes.push(queue, 0) },
+  });
 
+describe('the claim shares the request of', () => {
   it.each<[string, (t: Rig) => Promise<unknown>]>([
     ['push()', (t) => t.queue.push(0)],
     ['pushMany()', (t) => t.queue.pushMany(items(1))],
@@ -177,6 +177,37 @@ describe('a carried claim', () => {
     t.cluster.crash(t.store);
     await t.pass(10_000);
     expect(t.seen).toEqual(['0 there']);
+  });
+
+  it('lets the producer continue before the handler starts, however deep its calls are', async () => {
+    const t = await idle();
+    const enqueue = async (depth: number): Promise<string> =>
+      depth === 0 ? t.queue.push(0) : await enqueue(depth - 1);
+    await t.within(
+      1,
+      enqueue(20).then(() => t.seen.push('pushed')),
+    );
+    expect([t.writes()[0], t.seen]).toEqual([
+      ['push', 'claim'],
+      ['pushed', '0 here'],
+    ]);
+  });
+
+  it("lets a command's caller continue before the handler starts", async () => {
+    const t = await idle();
+    const { commands } = await t.within(1, t.store.machine('m', pushing(t)));
+    await t.within(
+      1,
+      commands.add(undefined).then(() => t.seen.push('committed')),
+    );
+    expect(t.seen).toEqual(['committed', '0 here']);
+  });
+
+  it("sends the producer's next call with a quick item's completion", async () => {
+    const t = await idle();
+    const produce = async () => t.queue.result(await t.queue.push(0));
+    await t.within(1, produce());
+    expect(t.requests).toContainEqual(expect.arrayContaining(['await', 'complete']));
   });
 
   it("does not run the handler in the producer's async context", async () => {
