@@ -13,7 +13,7 @@ import type { Sized } from '../runtime/pending-bytes.ts';
 
 export interface PushListener {
   /** Returns whether the worker has a slot for the item, and is claiming. */
-  onPush(version: number): boolean;
+  onPush(push: Push): boolean;
 }
 
 const noPushes: readonly Push[] = [];
@@ -37,8 +37,7 @@ export class IdleWorkers {
     for (const push of pushesOf(command)) {
       const workers = this.#polling.get(push.queue);
       if (workers === undefined || (has(push, 'delayMs') && push.delayMs)) continue;
-      const version = (has(push, 'version') && push.version) || 0;
-      for (const worker of workers) if (worker.onPush(version)) break;
+      for (const worker of workers) if (worker.onPush(push)) break;
     }
   }
 }

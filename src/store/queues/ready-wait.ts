@@ -6,7 +6,9 @@
  * worker is not waiting: the next poll checks the queue again.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { has } from '../../base/prototypes.ts';
 import { whenLaneReady } from '../../primitives/queue/newer-code.ts';
+import type { Push } from '../../primitives/queue/push.ts';
 import { whenReady } from '../../primitives/queue/work.ts';
 import type { Rule } from '../../primitives/view.ts';
 import type { QueueContext } from '../items/queue-context.ts';
@@ -50,8 +52,10 @@ export class ReadyWait implements PushListener {
     });
   }
 
-  onPush(version: number): boolean {
-    if (version > (this.#context.newerPolicy.version ?? 0)) return false;
+  onPush(push: Push): boolean {
+    const version = (has(push, 'version') && push.version) || 0;
+    const isTooNew = version > (this.#context.newerPolicy.version ?? 0);
+    if (isTooNew || !this.#survivesExit(push)) return false;
     if (this.#waiter !== undefined) {
       this.#spareSlots = this.#idleSlots();
       if (this.#spareSlots <= 0) return false;
@@ -65,6 +69,14 @@ export class ReadyWait implements PushListener {
 
   withdraw(): void {
     this.#close()?.resolve('other');
+  }
+
+  /** A process may exit as soon as its push resolves, which counts as a crash of the claimed item. */
+  #survivesExit(push: Push): boolean {
+    const { policy, newerPolicy, workflow } = this.#context;
+    const attempts = (has(push, 'attemptsMax') && push.attemptsMax) || policy.attempts;
+    const isCrashForgiven = workflow !== undefined || Boolean(newerPolicy.crashes);
+    return attempts > 1 || isCrashForgiven;
   }
 
   #open(): void {

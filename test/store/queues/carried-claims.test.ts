@@ -140,12 +140,12 @@ describe('a carried claim', () => {
   });
 
   it('starts the item once if the reply is lost', async () => {
-    const t = await idle({ attempts: 1 });
+    const t = await idle();
     await t.workRemotely();
     t.inject('push', losingReply);
     const id = await t.within(1_000, t.queue.push(0));
     expect([t.sent('push'), t.seen]).toEqual([2, ['0 here']]);
-    expect(await t.within(1, t.queue.get(id))).toMatchObject({ state: 'completed' });
+    expect(await t.within(1, t.queue.get(id))).toMatchObject({ state: 'completed', attempts: 1 });
   });
 
   it('does not deliver a push that was reported as not applied', async () => {
@@ -158,7 +158,7 @@ describe('a carried claim', () => {
   });
 
   it.each(['signal', 'close'])('returns its item unharmed at a stop by %s', async (how) => {
-    const t = await idle({ attempts: 1 });
+    const t = await idle();
     await t.workRemotely();
     t.inject('push', (send) => send().then((reply) => t.sleep(10).then(() => reply)));
     const pushed = t.queue.push(0);
@@ -166,6 +166,16 @@ describe('a carried claim', () => {
     const stopped = how === 'close' ? t.store.close() : t.stop.abort();
     await t.within(100, Promise.all([pushed, stopped, t.working]));
     expect([t.seen, t.logged()]).toEqual([['0 there'], []]);
+    expect(await t.within(1, t.remote.get(await pushed))).toMatchObject({ attempts: 1 });
+  });
+
+  it.each<[string, QueueOptions, { attempts?: number }]>([
+    ['a forgiven crash', { attempts: 1, crashes: 1 }, {}],
+    ['attempts of its own', { attempts: 1 }, { attempts: 2 }],
+  ])('is safe for an item with %s', async (_, options, pushOptions) => {
+    const t = await idle(options);
+    await t.within(1, t.queue.push(0, pushOptions));
+    expect(t.writes()[0]).toEqual(['push', 'claim']);
   });
 
   it('goes to another worker with the session, if the producer stalls', async () => {
@@ -241,6 +251,21 @@ describe('no claim is carried', () => {
     await t.within(1, t.store.queue('q', json(), { version: 2 }).push(0));
     expect(t.writes().filter((names) => names.includes('push'))).toEqual([['push']]);
     expect(t.seen).toEqual([]);
+  });
+
+  it.each<[string, QueueOptions, { attempts?: number }]>([
+    ['queue', { attempts: 1 }, {}],
+    ['push', {}, { attempts: 1 }],
+  ])('if the %s allows one attempt, which an exit would use', async (_, options, pushOptions) => {
+    const t = await idle(options);
+    const pushAndExit = async () => {
+      await t.queue.push(0, pushOptions);
+      t.cluster.crash(t.store);
+    };
+    await t.within(1, pushAndExit());
+    await t.workRemotely();
+    await t.pass(10_000);
+    expect(t.seen).toEqual(['0 there']);
   });
 
   it('while the application shuts down', async () => {
