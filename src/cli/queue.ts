@@ -60,7 +60,9 @@ const flagKinds = {
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
 export function queueCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, flagKinds, ({ store }, { flags, positionals }) => {
-    const { all, sample, from, keys, limit = 50, reverse } = flags;
+    const { sample, from, keys, limit = 50, reverse } = flags;
+    // Checked before the operands: without a state, `--all` takes the next flag for one.
+    const all = flags.all === undefined ? undefined : stateOf(flags.all);
     const open = (name: string) => store.queue(name, bytes);
     const change = (action: ItemAction): Subcommand => ({
       operands: all === undefined ? ['QUEUE', 'ID'] : ['QUEUE'],
@@ -71,8 +73,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         const options = retryOptionsOf(from, keys);
         if (all === undefined && action === 'retry') return retryItem(open(name), id, options);
         if (all === undefined) await applyToItem(open(name), action, id);
-        const json =
-          all === undefined ? { changed: 1 } : await applyToAll(open(name), action, stateOf(all));
+        const json = all === undefined ? { changed: 1 } : await applyToAll(open(name), action, all);
         const { changed, runNoStep } = json;
         const note = runNoStep ? `, but in ${runNoStep} no step runs again: ${retryAdvice}` : '';
         const done = { retry: 'Retried', cancel: 'Cancelled', discard: 'Discarded' }[action];

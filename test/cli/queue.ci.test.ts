@@ -146,3 +146,10 @@ test('`quorate queue retry` asks for --keys if the run may have undone a step', 
   await store.workflow('orders').result('o');
   expect(new Set(keys).size).toBe(2);
 });
+
+test('`quorate queue` lists the states if --all takes the next flag for its value', async () => {
+  const { flags } = await deploy('embedded');
+  await expect(cli(flags).text('queue retry orders --all --secret-file secret')).rejects.toThrow(
+    'unknown state "--secret-file": use one of',
+  );
+});
