@@ -132,7 +132,7 @@ export function clusterSettings(
   options: ClusterMemberOptions & { readonly sessionTtlMs?: number },
   hostName: string,
 ): ClusterSettings {
-  const { cluster, settings } = options;
+  const { cluster } = options;
   checkOptions(cluster, clusterOptionNames, true);
   if (!cluster.bucket && !cluster.dns) {
     const text = "`cluster` needs a `bucket` or `dns`, such as { bucket: 's3://my-bucket/shop' }";
@@ -146,8 +146,7 @@ export function clusterSettings(
     const text = "`cluster.recover: 'auto'` needs a `bucket`, which holds the lease and the backup";
     throw new QuorateError('invalid-config', text, { details: { setting: 'cluster.recover' } });
   }
-  const tickMs = options.tickMs ?? settings?.tickMs ?? engineDefaults.tickMs;
-  const electionTimeoutMs = tickMs * (settings?.electionTicks ?? engineDefaults.electionTicks);
+  const electionTimeoutMs = electionTimeoutOf(options);
   return {
     dns: cluster.dns ? dnsTarget(cluster.dns.trim(), options.listen) : undefined,
     isClient: cluster.role === 'client',
@@ -170,6 +169,19 @@ export function clusterSettings(
     ),
     sessionTtlMs: Math.max(2, Math.ceil((options.sessionTtlMs ?? 10_000) / 1000) || 0) * 1000,
   };
+}
+
+/** Released versions accept such a value, which is probably in seconds. */
+export function shortFailAfter(options: ClusterMemberOptions): string | undefined {
+  const electionTimeoutMs = electionTimeoutOf(options);
+  const failAfterMs = options.cluster.failAfterMs ?? Number.POSITIVE_INFINITY;
+  if (failAfterMs >= electionTimeoutMs) return undefined;
+  return `\`cluster.failAfterMs\` is ${failAfterMs} ms, less than the election timeout of ${electionTimeoutMs} ms, so healthy members may lose their votes: raise it, or leave it out`;
+}
+
+function electionTimeoutOf({ tickMs, settings }: ClusterMemberOptions): number {
+  const electionTicks = settings?.electionTicks ?? engineDefaults.electionTicks;
+  return (tickMs ?? settings?.tickMs ?? engineDefaults.tickMs) * electionTicks;
 }
 
 function dnsTarget(dns: string, listen: string | undefined): ClusterSettings['dns'] {

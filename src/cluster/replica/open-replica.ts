@@ -11,7 +11,7 @@ import type { Tuning } from '../../member/startup-options.ts';
 import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../../ports/bucket.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
-import { type ClusterMemberOptions, clusterSettings } from '../options.ts';
+import { type ClusterMemberOptions, clusterSettings, shortFailAfter } from '../options.ts';
 import { BucketAccess } from '../record/bucket-access.ts';
 import { RecordRepository } from '../record/record.ts';
 import { RecordGuard } from '../record/record-guard.ts';
@@ -58,6 +58,8 @@ async function replicaInit(
   if (options.name !== undefined && (typeof options.name !== 'string' || options.name === ''))
     throw wrongValue('name', options.name, 'non-empty text, or left out');
   const { logger = ports.logger } = options;
+  const warning = shortFailAfter(options);
+  if (warning !== undefined) logger.warn({}, warning);
   const bucket = await openClusterBucket(ports, options);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);

@@ -358,3 +358,14 @@ test('a first start with credentials but without `cluster` says that it has foun
   await cluster.run(cluster.start({}, first).opened);
   expect(cluster.foundings).toEqual([expect.stringContaining('neither `cluster`')]);
 });
+
+test.each([
+  [3, 1],
+  [1_000, 0],
+  [undefined, 0],
+])('a `failAfterMs` of %s opens, with %i warning(s)', async (failAfterMs, count) => {
+  const cluster = new ClusterWorld();
+  await cluster.run(cluster.start({ cluster: { failAfterMs } }).opened);
+  const warnings = cluster.lines.filter((line) => /^warn .*`cluster.failAfterMs`/.test(line));
+  expect(warnings.length).toBe(count);
+});
