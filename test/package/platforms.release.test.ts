@@ -34,6 +34,22 @@ describe.each([
   it('passes the smoke test', () =>
     smoke(project, runtime, { servers: sized({ short: false, full: true }) }));
 
+  it("delivers a call that is made while the store's thread is still loading", async () => {
+    const built = new URL('../../dist/src/', import.meta.url).href;
+    writeFileSync(
+      join(project.folder, 'early-call.mjs'),
+      `import process from 'node:process';
+       import { startStoreThread } from '${built}platform/process/store-thread.js';
+       import { Channel } from '${built}store/thread/channel.js';
+       setTimeout(() => process.exit(1), 30_000);
+       await new Channel(startStoreThread()).call('ping', undefined);
+       process.exit(0);`,
+    );
+    // Only a thread without cached code loads for long enough.
+    const env = { ...runtime.env, DENO_DIR: join(project.folder, 'empty-cache') };
+    await new RuntimeProcesses({ ...runtime, env }, project.folder).run('early-call.mjs');
+  });
+
   it('enforces each TLS option, or rejects it as unsupported', async () => {
     const output = await new RuntimeProcesses(runtime, project.folder).run(
       fileURLToPath(new URL('./programs/tls-options.mjs', import.meta.url)),

@@ -17,10 +17,13 @@ const endTimeoutMs = 2_000;
 /** @throws QuorateError `file-not-found` if the package is not installed */
 export function startStoreThread(): Thread {
   const board = new CallBoard();
-  // A worker started from a file fails if it inherits `--input-type`.
-  const worker = new Worker(`import(${JSON.stringify(entryUrl())})`, {
+  const url = entryUrl();
+  // On Node, a worker started from a file fails if it inherits `--input-type`. Deno needs the file,
+  // because it drops the messages that arrive during an `import()`.
+  const isDeno = process.versions.deno !== undefined;
+  const worker = new Worker(isDeno ? new URL(url) : `import(${JSON.stringify(url)})`, {
     ...withoutPreloads(),
-    eval: true,
+    eval: !isDeno,
     workerData: board.memory,
     resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMb },
   });
