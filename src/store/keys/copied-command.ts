@@ -17,15 +17,19 @@ import { type Copy, copyKeyOf, deleteCopies, encodeCopy } from './event-copies.t
 type Write = Pick<EventCommand<unknown>, 'changes' | 'blobs'>;
 
 const keptMs = 30 * 86_400_000;
-const tooLarge: ErrorCode[] = ['request-too-large', 'message-too-large'];
+export const tooLarge: ErrorCode[] = ['request-too-large', 'message-too-large'];
 
-const isRejected = (error: unknown, ...codes: ErrorCode[]): boolean =>
+export const isRejected = (error: unknown, ...codes: ErrorCode[]): boolean =>
   !mayBeApplied(error) && codes.some((code) => hasCode(error, code));
 
 export class CopiedCommand<Value> {
   readonly #core: Core;
   readonly #command: EventCommand<Value>;
   readonly #copies: readonly Copy[];
+  /** The events whose copies have been written on their own. */
+  readonly #copiedFirst = new Set<ItemEvent>();
+  /** Only a rejection, or a reply that a condition has failed, shows that the events were not sent. */
+  #mayBeSent = false;
 
   constructor(core: Core, command: EventCommand<Value>, copies: readonly Copy[]) {
     this.#core = core;
@@ -42,12 +46,11 @@ export class CopiedCommand<Value> {
     } catch (error) {
       if (!isRejected(error, 'step-limit', ...tooLarge)) throw error;
       // No worker deletes the copy of an event without a tag.
-      return this.#sendCopied(untagged);
+      return await this.#sendCopied(untagged);
+    } finally {
+      // Only after the last try, because all tries write the same keys.
+      if (!this.#mayBeSent) this.#deleteUnsentCopies();
     }
-  }
-
-  #send({ changes, blobs }: Write): Promise<Reply<Value>> {
-    return this.#command.send(changes, blobs);
   }
 
   async #sendCopied(events: readonly ItemEvent[]): Promise<Reply<Value>> {
@@ -60,30 +63,29 @@ export class CopiedCommand<Value> {
       return await this.#send(withCopies(this.#copies, given));
     } catch (error) {
       if (!isRejected(error, ...tooLarge)) throw error;
-      return this.#sendAfterCopies(given);
+    }
+    for (const copy of this.#copies) {
+      await this.#writeAlone({ ...copy, unconfirmed: true });
+      this.#copiedFirst.add(copy.event);
+    }
+    return this.#send(given);
+  }
+
+  async #send({ changes, blobs }: Write): Promise<Reply<Value>> {
+    try {
+      const reply = await this.#command.send(changes, blobs);
+      this.#mayBeSent = reply.value !== false;
+      return reply;
+    } catch (error) {
+      this.#mayBeSent = mayBeApplied(error);
+      throw error;
     }
   }
 
-  async #sendAfterCopies(given: Write): Promise<Reply<Value>> {
-    const written: ItemEvent[] = [];
-    // Only a rejection, or a reply that a condition has failed, shows that the events were not sent.
-    let mayBeSent = false;
-    try {
-      for (const copy of this.#copies) {
-        await this.#writeAlone({ ...copy, unconfirmed: true });
-        written.push(copy.event);
-      }
-      const reply = await this.#send(given).catch((error: unknown) => {
-        mayBeSent = mayBeApplied(error);
-        throw error;
-      });
-      mayBeSent = reply.value !== false;
-      return reply;
-    } finally {
-      // An event with an idempotency key shares its copy with an earlier send of it, which may be lost.
-      const own = written.filter(({ idempotencyKey }) => idempotencyKey === undefined);
-      if (!mayBeSent) void deleteCopies(this.#core, own);
-    }
+  #deleteUnsentCopies(): void {
+    // An event with an idempotency key shares its copy with an earlier send of it, which may be lost.
+    const own = [...this.#copiedFirst].filter(({ idempotencyKey }) => idempotencyKey === undefined);
+    void deleteCopies(this.#core, own);
   }
 
   async #writeAlone(copy: Copy): Promise<void> {

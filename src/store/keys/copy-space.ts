@@ -3,20 +3,25 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import { recheckMs } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Copy } from './event-copies.ts';
+import { type Copy, sizeOf } from './event-copies.ts';
 
 /** A copy's key, expiry and field names. */
 const overheadBytes = 400;
+const sampledMax = 16;
+
+const sum = (sizes: readonly number[]): number => sizes.reduce((total, size) => total + size, 0);
 
 export class CopySpace {
   readonly #core: Core;
   readonly #prefix: ByteString;
   readonly #recountBytes: number;
-  /** The copies of this process, without their overhead. */
+  /** The copies that this process has written, without their overhead. Some may have been deleted. */
   readonly #own = { count: 0, bytes: 0 };
   #storedCount = 0;
   #countedAtMs = Number.NEGATIVE_INFINITY;
   #uncountedBytes = 0;
+  /** Shared by all sends until the next count. */
+  #measured: Promise<number | undefined> | undefined;
 
   /** @param recountBytes how much it writes before it counts the stored copies again */
   constructor(core: Core, prefix: ByteString, recountBytes: number) {
@@ -25,7 +30,10 @@ export class CopySpace {
     this.#recountBytes = recountBytes;
   }
 
-  /** It errs low, because a high estimate rejects sends: the copies of other processes count as empty. */
+  /**
+   * Costs no wait, but uses an earlier count, and assumes that the stored copies are as large as this
+   * process's. Any beyond the number that it has written count as empty.
+   */
   estimateBytes(): number {
     const isCountOld = this.#core.clock.monotonicMs() >= this.#countedAtMs + recheckMs;
     if (isCountOld || this.#uncountedBytes >= this.#recountBytes) this.#count();
@@ -34,11 +42,19 @@ export class CopySpace {
     return this.#storedCount * overheadBytes + bytes * storedShare;
   }
 
-  add({ event, start }: Copy): void {
-    const bytes = event.value.length + (start?.length ?? 0);
+  /** Checks an estimate against the stored copies. Resolves to undefined if it cannot read them. */
+  measureBytes(): Promise<number | undefined> {
+    this.#measured ??= this.#measure().catch((err: unknown) => {
+      this.#core.logger.debug({ err }, 'could not measure the copies of events');
+      return undefined;
+    });
+    return this.#measured;
+  }
+
+  add(copy: Copy): void {
     this.#own.count++;
-    this.#own.bytes += bytes;
-    this.#uncountedBytes += bytes + overheadBytes;
+    this.#own.bytes += sizeOf(copy);
+    this.#uncountedBytes += sizeOf(copy) + overheadBytes;
   }
 
   /** In the background, so that no write waits for it. */
@@ -46,11 +62,23 @@ export class CopySpace {
     const { client, clock, logger } = this.#core;
     this.#countedAtMs = clock.monotonicMs();
     this.#uncountedBytes = 0;
+    this.#measured = undefined;
     client.range(rangeRequest(toBytes(this.#prefix), { prefix: true, countOnly: true })).then(
       ({ count }) => {
         this.#storedCount = count;
       },
       (err: unknown) => logger.debug({ err }, 'could not count the copies of events'),
     );
+  }
+
+  /** The keys are hashes, so the first ones are a random sample. */
+  async #measure(): Promise<number> {
+    const request = rangeRequest(toBytes(this.#prefix), { prefix: true, limit: sampledMax });
+    const { count, kvs } = await this.#core.client.page(request);
+    const sizes = kvs.map(({ value }) => value.length).sort((a, b) => a - b);
+    // Without the largest, so that one outlier does not stand for many.
+    const typical = sizes.slice(0, -1);
+    const meanBytes = sum(typical) / Math.max(1, typical.length);
+    return count * overheadBytes + sum(sizes) + (count - sizes.length) * meanBytes;
   }
 }

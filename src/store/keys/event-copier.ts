@@ -7,15 +7,22 @@ import { hasFeature } from '../runtime/active-features.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { levelRemedy } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
+import { Deadline, type Limits } from '../runtime/deadline.ts';
 import type { EventCommand } from '../runtime/executor.ts';
 import { hasCode, mayBeApplied } from '../runtime/failures.ts';
-import { CopiedCommand } from './copied-command.ts';
+import { CopiedCommand, isRejected, tooLarge } from './copied-command.ts';
 import { CopySpace } from './copy-space.ts';
 import { type Copy, prefixOf, tagged } from './event-copies.ts';
 
 const defaultQuotaBytes = 2 * 2 ** 30;
 /** Shares of the quota, for each workflow. */
 const shares = { recount: 1 / 256, warn: 1 / 16, reject: 1 / 2 };
+/** The share for the payloads that one write's copies repeat. It counts at most the default quota, to bound memory. */
+const repeatedShare = 1 / 16;
+
+/** For more workflows, an error names their common prefix. */
+const namedPrefixesMax = 4;
+const spaceRemedy = `delete those that you do not need, or ${levelRemedy}`;
 
 export class EventCopier {
   readonly #core: Core;
@@ -31,34 +38,68 @@ export class EventCopier {
   /** @throws QuorateError `access-denied`, `no-space`, or the command's rejection */
   async run<Value>(command: EventCommand<Value>): Promise<Reply<Value>> {
     const core = this.#core;
-    // Other backends reject every event.
-    const needsCopies = core.executor.cluster.isNative && !hasFeature(core, 'release-0.7');
-    const copies = needsCopies ? copiesFor(core, command) : [];
-    if (copies.length === 0) return command.send(command.changes, command.blobs);
-    const queues = [...new Set(copies.map(({ event }) => event.queue))];
+    const { changes, blobs } = command;
+    const repeatedBytesMax = Math.min(this.#quotaBytes, defaultQuotaBytes) * repeatedShare;
+    // Also on a backend that rejects all events, because it may have switched to native commands.
+    const copies = hasFeature(core, 'release-0.7')
+      ? []
+      : copiesFor(core, command, repeatedBytesMax);
+    if (copies.length === 0) return command.send(changes, blobs);
+    try {
+      return await this.#sendCopied(command, copies);
+    } catch (error) {
+      const mayBeForCopies = isRejected(error, 'access-denied', 'no-space', ...tooLarge);
+      if (mayBeForCopies && (await this.#hasWindowEnded(command.limits())))
+        return command.send(changes, blobs);
+      throw hasCode(error, 'access-denied') ? namingCopies(error, queuesOf(copies)) : error;
+    }
+  }
+
+  async #sendCopied<Value>(
+    command: EventCommand<Value>,
+    copies: readonly Copy[],
+  ): Promise<Reply<Value>> {
+    const queues = queuesOf(copies);
     // A write that sends an event again frees the space of its old copy.
     const replacesCopy = command.changes.deletes?.some((key) => key.startsWith(eventCopyPrefix));
-    if (!replacesCopy) for (const queue of queues) this.#checkSpace(queue);
-    const reply = await new CopiedCommand(core, command, copies).send().catch((error: unknown) => {
-      throw hasCode(error, 'access-denied') ? namingCopies(error, queues[0]!) : error;
-    });
+    const needsSpace = this.#core.executor.cluster.isNative && !replacesCopy;
+    // All other writes are sent without a wait, and so keep their turn.
+    const crowded = needsSpace ? queues.filter((queue) => this.#seemsFull(queue)) : [];
+    for (const queue of crowded) await this.#requireSpace(queue, command.limits());
+    const reply = await new CopiedCommand(this.#core, command, copies).send();
     for (const copy of copies) this.#spaceOf(copy.event.queue).add(copy);
     for (const queue of queues) this.#announce(queue);
     return reply;
   }
 
-  /** Rejecting one workflow's sends leaves room for all other writes. */
-  #checkSpace(queue: ByteString): void {
+  /** Asks the cluster, because the last check may be old. False if it does not respond. */
+  async #hasWindowEnded(limits: Limits): Promise<boolean> {
+    const { client, executor, logger } = this.#core;
+    await client
+      .retry(limits, (attempt) => executor.cluster.check(attempt))
+      .catch((err: unknown) => logger.debug({ err }, "could not check the cluster's features"));
+    return executor.cluster.has('release-0.7');
+  }
+
+  /** Also warns well before that. */
+  #seemsFull(queue: ByteString): boolean {
     const share = this.#spaceOf(queue).estimateBytes() / this.#quotaBytes;
-    if (share < shares.warn) return;
-    const copies = `the copies of events under ${toText(prefixOf(queue))}`;
-    const remedy = `delete those that you do not need, or ${levelRemedy}`;
-    if (share >= shares.reject) {
-      const text = `cannot send-or-start, because ${copies} take half of the store's quota: ${remedy}`;
-      throw new QuorateError('no-space', text);
+    if (share >= shares.warn) {
+      const text = `${copiesUnder(queue)} take a sixteenth of the store's quota, and sends are rejected at half of it: ${spaceRemedy}`;
+      warnOnce(text, this.#core.logger);
     }
-    const text = `${copies} take a sixteenth of the store's quota, and sends are rejected at half of it: ${remedy}`;
-    warnOnce(text, this.#core.logger);
+    return share >= shares.reject;
+  }
+
+  /** Rejecting one workflow's sends leaves room for all other writes. */
+  async #requireSpace(queue: ByteString, limits: Limits): Promise<void> {
+    const deadline = new Deadline(this.#core.client, limits);
+    const measuring = deadline.for(this.#spaceOf(queue).measureBytes());
+    const bytes = await measuring.finally(() => deadline.end());
+    const hasSpace = bytes !== undefined && bytes < this.#quotaBytes * shares.reject;
+    if (hasSpace) return;
+    const text = `cannot send-or-start, because ${copiesUnder(queue)} take half of the store's quota: ${spaceRemedy}`;
+    throw new QuorateError('no-space', text);
   }
 
   #spaceOf(queue: ByteString): CopySpace {
@@ -79,20 +120,42 @@ export class EventCopier {
   }
 }
 
-function copiesFor(core: Core, { changes, blobs }: EventCommand<unknown>): Copy[] {
+/** @param repeatedBytesMax beyond it, only the first event of each id is copied with the payload */
+function copiesFor(
+  core: Core,
+  { changes, blobs }: EventCommand<unknown>,
+  repeatedBytesMax: number,
+): Copy[] {
   const { puts = [], pushes = [], events = [] } = changes;
   const starts = new Map<string, Uint8Array>();
   // The first push of an id starts its run.
   for (const [at, { queue, id, ifExists }] of [...pushes.entries()].reverse())
     if (ifExists === 'replace-finished') starts.set(`${queue}/${id}`, blobs[puts.length + at]!);
+  const copiedTargets = new Set<string>();
+  let repeatedBytes = 0;
   return events.flatMap((event, position) => {
-    const start = starts.get(`${event.queue}/${event.id}`);
-    return start === undefined ? [] : { event: tagged(core, event), start, position };
+    const target = `${event.queue}/${event.id}`;
+    const start = starts.get(target);
+    if (start === undefined) return [];
+    const isRepeated = copiedTargets.has(target);
+    copiedTargets.add(target);
+    if (isRepeated) repeatedBytes += start.length;
+    const hasRoom = !isRepeated || repeatedBytes <= repeatedBytesMax;
+    return { event: tagged(core, event), start: hasRoom ? start : undefined, position };
   });
 }
 
+const queuesOf = (copies: readonly Copy[]): ByteString[] => [
+  ...new Set(copies.map(({ event }) => event.queue)),
+];
+
+const copiesUnder = (queue: ByteString): string =>
+  `the copies of events under ${toText(prefixOf(queue))}`;
+
 /** The store does not say which key it has denied, and the caller does not know of the copies. */
-function namingCopies(cause: unknown, queue: ByteString): QuorateError {
-  const text = `permission denied: until release 0.7 is active, send-or-start also writes a copy of each event. Grant this user's role readwrite on the prefix ${toText(prefixOf(queue))}, besides the keys and queues that it writes, or upgrade the servers`;
+function namingCopies(cause: unknown, queues: readonly ByteString[]): QuorateError {
+  const named = queues.slice(0, namedPrefixesMax).map((queue) => toText(prefixOf(queue)));
+  const prefixes = queues.length > namedPrefixesMax ? eventCopyPrefix : named.join(' and ');
+  const text = `permission denied: until release 0.7 is active, send-or-start also writes a copy of each event. Grant this user's role readwrite on the prefix ${prefixes}, besides the keys and queues that it writes, or upgrade the servers`;
   return new QuorateError('access-denied', text, { cause, maybeApplied: mayBeApplied(cause) });
 }

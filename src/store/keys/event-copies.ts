@@ -22,7 +22,7 @@ import { jsonBytes } from './formats.ts';
 export interface Copy {
   /** With its tag. */
   readonly event: ItemEvent;
-  /** The payload of the run that it would start. */
+  /** The payload of the run that it would start, if there is room for it. */
   readonly start: Uint8Array | undefined;
   /** Among the events of its write. */
   readonly position: number;
@@ -45,6 +45,9 @@ export function tagged({ client }: Core, event: ItemEvent): ItemEvent {
 
 export const hasCopy = (wait: Step): boolean =>
   holdsEvent(wait) && wait.kept === undefined && wait.result!.endsWith(' ');
+
+/** Without its key and field names. */
+export const sizeOf = ({ event, start }: Copy): number => event.value.length + (start?.length ?? 0);
 
 export const prefixOf = (queue: ByteString): ByteString => `${eventCopyPrefix}${queue}/`;
 

@@ -298,6 +298,17 @@ it('a backend without native commands rejects the events, and is not asked about
   expect([t.sent('range'), t.logged()]).toEqual([0, []]);
 });
 
+it('copies the event of a sender that has not noticed the switch to native commands', async () => {
+  const t = setUp();
+  await t.other.put('key', 'value');
+  t.cluster.mode = 'optimistic';
+  await t.store.get('key');
+  await t.pass(1_000);
+  t.cluster.mode = 'native';
+  await t.within(1_000, t.send(1));
+  expect(await t.copied()).toEqual([1]);
+});
+
 it('a first call that times out before the cluster responds is never sent', async () => {
   const t = setUp();
   t.inject('status', (send) => t.sleep(100).then(send));
@@ -359,6 +370,56 @@ it('an event that fills the inbox exactly is accepted and copied, and a further 
   expect((await t.copies()).length).toBe(8);
 });
 
+it('a write that fits only without its tags keeps the copies that it had written first', async () => {
+  const t = setUp();
+  const events = numbers(250);
+  t.inject('write', failing('request-too-large'));
+  t.inject('write', (send) => send(), events.length);
+  t.inject('write', failing('step-limit'));
+  await t.store.transaction((tx) => {
+    tx.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+    for (const event of events) tx.send(t.flow, 'a', 'e', event);
+  });
+  await t.pass(100);
+  expect((await t.copies()).length).toBe(events.length);
+});
+
+it('the copies of one write repeat its payload only up to a sixteenth of the quota', async () => {
+  const t = setUp(undefined, { quotaBytes: 1_000_000 });
+  await t.store.transaction((tx) => {
+    for (const id of ['a', 'b']) {
+      tx.push(t.flow, 'x'.repeat(20_000), { id, ifExists: 'replace-finished' });
+      for (const event of numbers(50)) tx.send(t.flow, id, 'e', event);
+    }
+  });
+  const copies = await t.copies();
+  const withStart = copies.filter(({ start }) => start !== undefined).map(({ id }) => id);
+  expect([copies.length, withStart.sort()]).toEqual([100, ['a', 'a', 'a', 'a', 'b']]);
+});
+
+it('a denied write names the copies of each of its workflows', async () => {
+  const t = setUp();
+  t.inject('write', failing('access-denied'));
+  const sending = t.store.transaction((tx) => {
+    for (const flow of [t.flow, t.store.workflow('v')]) {
+      tx.push(flow, null, { id: 'a', ifExists: 'replace-finished' });
+      tx.send(flow, 'a', 'e', 1);
+    }
+  });
+  await rejects(sending, 'access-denied', 'quorate/unhandled/w/', 'quorate/unhandled/v/');
+});
+
+it('needs no permission for copies as soon as release 0.7 is active', async () => {
+  const t = setUp();
+  await t.store.get('key');
+  t.inject('write', () => {
+    t.endWindow();
+    return failing('access-denied')();
+  });
+  await t.send(1);
+  expect([(await t.flow.get('ü/a'))?.events?.length, await t.copied()]).toEqual([1, []]);
+});
+
 it('a write whose copies are denied applies nothing, and names the permission', async () => {
   const t = setUp();
   t.inject('write', failing('access-denied'));
@@ -411,12 +472,7 @@ async function fillWithCopies() {
   };
   await rejects(fill(), 'no-space', 'quorate/unhandled/w/');
   const deleteCopies = () => t.store.deleteAll({ prefix: 'quorate/unhandled/w/' });
-  /** A sender learns of a remedy in the background, so its first send after a pause may still fail. */
-  const sendWithRetry = async (event: unknown) => {
-    await t.pass(5_000);
-    await t.send(event).catch(() => t.pass(100).then(() => t.send(event)));
-  };
-  return { ...t, accepted, deleteCopies, sendWithRetry };
+  return { ...t, accepted, deleteCopies };
 }
 
 it('warns about many copies, and rejects sends at half of the quota until some are deleted', async () => {
@@ -427,7 +483,8 @@ it('warns about many copies, and rejects sends at half of the quota until some a
   expect((await t.flow.get('ü/a'))?.events?.length).toBe(t.accepted);
   expect(t.cluster.lines.filter(({ text }) => text.includes('a sixteenth')).length).toBe(1);
   await t.deleteCopies();
-  await t.sendWithRetry(1);
+  await t.pass(3_000);
+  await t.send(1);
   expect(await t.copied()).toEqual([1]);
 });
 
@@ -438,7 +495,7 @@ it("the manual's recipe, and the window's end, let sends through that the copies
   await sendAgain(t.store, 'w');
   expect((await t.flow.get('ü/a'))?.events?.length).toBe(t.accepted);
   t.endWindow();
-  await t.sendWithRetry(1);
+  await t.send(1);
   expect((await t.flow.get('ü/a'))?.events?.at(-1)).toMatchObject({ value: 1 });
 });
 
@@ -481,6 +538,16 @@ it("a large copy does not make the other senders' small ones count as large", as
   await t.send('x'.repeat(100_000));
   for (const event of numbers(3)) await t.send(event);
   expect((await t.flow.get('ü/a'))?.events?.length).toBe(4);
+});
+
+it('large events that were handled do not make the remaining small copies count as large', async () => {
+  const t = setUp(once, { quotaBytes: 1_000_000 });
+  for (const _ of numbers(12)) {
+    await t.send('x'.repeat(100_000));
+    for (const event of numbers(2)) await t.send(event);
+    await t.pass(2_000);
+  }
+  expect([t.booked.length, (await t.copies()).length]).toEqual([12, 24]);
 });
 
 it('a run ends once its journal can be read again', async () => {
