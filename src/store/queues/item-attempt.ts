@@ -302,7 +302,9 @@ export class ItemAttempt implements StepHost {
       try {
         const encoded = writes.size === 0 ? undefined : await writes.encode();
         const task = { ...this.#task('continue a run as new'), isFinal: isEndRejected };
-        await this.context.core.client.supervise(task, () => continueAsNew(steps!, body, encoded));
+        await this.context.core.client.supervise(task, () =>
+          this.#keepingClaim(continueAsNew(steps!, body, encoded)),
+        );
       } catch (error) {
         if (!this.context.core.client.closed.aborted) await this.#failToEnd(error);
       }
@@ -414,7 +416,7 @@ export class ItemAttempt implements StepHost {
         { action: 'complete a queue item', fields: this.logFields, isFinal },
         () => {
           attempts++;
-          return complete(this, this.#steps, args, writes?.blobs);
+          return this.#keepingClaim(complete(this, this.#steps, args, writes?.blobs));
         },
       );
       if (isCompleted) this.#owner.listeners.onCompleted?.(this.#handling.info, returned.result);
@@ -431,6 +433,17 @@ export class ItemAttempt implements StepHost {
       if (!isLate) await this.#failToEnd(error);
     }
     return false;
+  }
+
+  /** A handler that has finished must not run again because its writes wait for space. */
+  #keepingClaim<Result>(ending: Promise<Result>): Promise<Result> {
+    const { core, queue } = this.context;
+    const renewIfFull = async (error: unknown): Promise<void> => {
+      const waitsForSpace = hasCode(error, 'no-space') && core.executor.cluster.isNative;
+      if (waitsForSpace) await core.executor.run(reportProgress, { queue, claim: this.claim });
+    };
+    ending.catch(renewIfFull).catch((err) => core.logger.debug({ err }, 'could not renew a claim'));
+    return ending;
   }
 
   #failToEnd(err: unknown): Promise<void> {

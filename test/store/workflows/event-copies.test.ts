@@ -509,7 +509,7 @@ it.each(handlers)('%s runs once, although its copies wait for space', async (_, 
     writes.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
     writes.send(t.flow, 'a', 'e', 1);
   });
-  await t.pass(5_000);
+  await t.pass(120_000);
   expect(await t.flow.get('a')).toBeUndefined();
   await t.deleteCopies();
   await t.within(60_000, Promise.resolve(written));
