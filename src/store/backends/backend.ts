@@ -49,7 +49,8 @@ export interface WatchReceiver {
    */
   quiet?(revision: number): void;
   /**
-   * Called before `received` by backends whose cluster can be restored or recreated.
+   * Called before `received` by backends whose cluster can be restored or recreated. They may omit
+   * it while nothing has changed.
    * @param mayHaveRestarted the member's history may have changed since the previous response
    */
   servedBy?(clusterId: bigint, mayHaveRestarted: boolean): void;

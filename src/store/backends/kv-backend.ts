@@ -89,7 +89,7 @@ export class KvBackend extends Backend {
     const remote = this.#remote();
     if (remote !== undefined) return remote.watch(range, receiver);
     let reported: number | undefined;
-    // Each report is a message to the main thread, so an idle store sends none.
+    // A report wakes the main thread, so an idle store sends none.
     const stop = keepProgressing(this.clock, () => {
       if (this.#kv.header().revision !== reported) watch.progress();
     });

@@ -83,10 +83,15 @@ export class RemoteWatches {
         startRevision = Math.max(startRevision, revision + 1);
         return receiver.received(events, startRevision - 1);
       };
+      // The member reports its position every second, even if the store is idle.
+      const onQuiet = (changes: Changes): void => {
+        const isNews = changes.revision >= startRevision || changes.source !== previous?.source;
+        if (isNews) deliver(changes);
+      };
       // A function of its own, so that the next poll does not retain the changes of this one.
       const pollOnce = async (): Promise<void> => {
         const next = { ...range, startRevision };
-        const { changes, isLost, error } = await this.#poll(next, stopped, deliver);
+        const { changes, isLost, error } = await this.#poll(next, stopped, onQuiet);
         const hasCapacity = changes === undefined || stopped.aborted || deliver(changes);
         if (error !== undefined) throw error;
         if (stopped.aborted) return;

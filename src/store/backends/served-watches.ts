@@ -76,7 +76,7 @@ export class WatchSource implements WaitSource {
     this.#positionMs = nowMs;
     const header = this.#kv.header();
     let { revision } = header;
-    for (const wait of this.#waits) revision = Math.min(revision, wait.progress());
+    for (const wait of this.#waits) revision = Math.min(revision, wait.progress(header.revision));
     return { revision, clusterId: String(header.clusterId) };
   }
 }
@@ -115,14 +115,14 @@ class ChangesWait {
    * Advances the watch to the current revision if it is idle, and returns the revision reached. An
    * idle watch would otherwise stay at its start revision until that is compacted.
    */
-  progress(): number {
-    this.#watch.progress();
+  progress(currentRevision: number): number {
+    if (this.#revision < currentRevision) this.#watch.progress();
     return this.#revision;
   }
 
   endAfter(clock: WatchClock, delayMs: number): void {
     this.#cancelTimer = clock.after(delayMs, () => {
-      this.progress();
+      this.#watch.progress();
       this.#end([]);
     });
   }

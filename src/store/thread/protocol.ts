@@ -108,6 +108,7 @@ interface MainApi {
     bytes: Uint8Array;
     revision: number;
   }): void;
+  watchProgress(report: { ids: readonly number[]; revisions: readonly number[] }): void;
   watchQuiet(input: { id: number; revision: number }): void;
   watchServedBy(input: { id: number; clusterId: bigint; mayHaveRestarted: boolean }): void;
   watchEnded(input: { id: number; error: QuorateError }): void;

@@ -6,7 +6,46 @@ import type { MainChannel, WorkerChannel } from './protocol.ts';
 
 const unacknowledgedMax = 8;
 
+/**
+ * Any write advances every watch, so their progress shares a message. Only one is in flight, and a
+ * watch's later progress replaces what has not been sent.
+ */
+class ProgressReports {
+  readonly #channel: WorkerChannel;
+  /** Revisions, by watch. */
+  #unsent = new Map<number, number>();
+  #isSending = false;
+
+  constructor(channel: WorkerChannel) {
+    this.#channel = channel;
+  }
+
+  add(id: number, revision: number): void {
+    this.#unsent.set(id, revision);
+    if (!this.#isSending) void this.#send();
+  }
+
+  /** Call it before a message that the watch's earlier progress must not follow. */
+  drop(id: number): void {
+    this.#unsent.delete(id);
+  }
+
+  async #send(): Promise<void> {
+    this.#isSending = true;
+    // The other watches report before the next microtask.
+    await Promise.resolve();
+    while (this.#unsent.size > 0) {
+      const report = { ids: [...this.#unsent.keys()], revisions: [...this.#unsent.values()] };
+      this.#unsent = new Map();
+      // It fails only once the channel has ended, which closes the watches.
+      await this.#channel.call('watchProgress', report).catch(() => {});
+    }
+    this.#isSending = false;
+  }
+}
+
 export function serveWatches(channel: WorkerChannel, backend: Backend): void {
+  const progress = new ProgressReports(channel);
   const watches = new Map<number, { unacknowledged: number; watch?: BackendWatch }>();
   whenFired([channel.ended], () => {
     for (const { watch } of watches.values()) watch?.close();
@@ -14,8 +53,14 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
   channel.serve({
     watch: ({ id, range }) => {
       const state = watches.set(id, { unacknowledged: 0 }).get(id)!;
+      let reportedClusterId: bigint | undefined;
       state.watch = backend.watch(range, {
         received: (events, revision) => {
+          if (events.length === 0) {
+            progress.add(id, revision);
+            return state.unacknowledged < unacknowledgedMax;
+          }
+          progress.drop(id);
           // The store never asks for `prevKv`.
           const types = events.map(({ type }) => type);
           const bytes = encodeKeyValues(events.map(({ kv }) => kv));
@@ -23,9 +68,16 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
           return ++state.unacknowledged < unacknowledgedMax;
         },
         quiet: (revision) => channel.notify('watchQuiet', { id, revision }),
-        servedBy: (clusterId, mayHaveRestarted) =>
-          channel.notify('watchServedBy', { id, clusterId, mayHaveRestarted }),
-        ended: (error) => channel.notify('watchEnded', { id, error }),
+        servedBy: (clusterId, mayHaveRestarted) => {
+          if (clusterId === reportedClusterId && !mayHaveRestarted) return;
+          reportedClusterId = clusterId;
+          progress.drop(id);
+          channel.notify('watchServedBy', { id, clusterId, mayHaveRestarted });
+        },
+        ended: (error) => {
+          progress.drop(id);
+          channel.notify('watchEnded', { id, error });
+        },
       });
     },
     acknowledgeWatch: ({ id, batches }) => {
@@ -39,6 +91,7 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
     closeWatch: (id) => {
       watches.get(id)?.watch?.close();
       watches.delete(id);
+      progress.drop(id);
     },
   });
 }
@@ -64,6 +117,9 @@ export function proxyWatches(channel: MainChannel): Backend['watch'] {
       const hasCapacity = state.receiver.received(events, revision);
       // Each acknowledgement wakes the worker.
       if (hasCapacity && state.batches >= unacknowledgedMax / 2) acknowledge(id);
+    },
+    watchProgress: ({ ids, revisions }) => {
+      for (const [at, id] of ids.entries()) watches.get(id)?.receiver.received([], revisions[at]!);
     },
     watchQuiet: ({ id, revision }) => watches.get(id)?.receiver.quiet?.(revision),
     watchServedBy: ({ id, clusterId, mayHaveRestarted }) =>

@@ -233,13 +233,14 @@ describe('the watches of a store that is connected as a remote client', () => {
       },
     });
     const watch = (key: string, startRevision = memory.hub.revision + 1) => {
-      const state = { seen: [] as string[], revision: 0, hasRoom: true };
+      const state = { seen: [] as string[], revision: 0, reports: 0, hasRoom: true };
       const handle = watches.watch(
         { key: toBytes(key), rangeEnd: new Uint8Array(), startRevision },
         {
           received(events, revision) {
             state.seen.push(...events.map(({ kv }) => latin1(kv.value)));
             state.revision = revision;
+            state.reports++;
             return state.hasRoom;
           },
           servedBy: (_, mayHaveRestarted) => mayHaveRestarted && state.seen.push('verify'),
@@ -286,6 +287,19 @@ describe('the watches of a store that is connected as a remote client', () => {
       expect(slow.seen).toEqual(fast.seen);
     },
   );
+
+  it('report progress only after the store has changed', async () => {
+    const { clock, memory, watch, store } = connected();
+    const open = vi.spyOn(memory.hub, 'open');
+    const quiet = watch('quiet');
+    await clock.advance(1_500);
+    const progress = vi.spyOn(open.mock.results[0]!.value, 'progress');
+    quiet.reports = 0;
+    const revision = await store.put('other', '');
+    await clock.advance(5_000);
+    expect(quiet).toMatchObject({ revision, reports: 1 });
+    expect(progress).toHaveBeenCalledOnce();
+  });
 
   it('track the current revision while idle, so that they can resume after a failure even if history was compacted', async () => {
     const { clock, member, watch, store } = connected();
