@@ -22,8 +22,8 @@ const roundMs = 1_500;
 const samples = 120;
 const historyMs = soakDurationMs / 20;
 const keep = { count: 100, ageMs: historyMs };
-/** Small log segments: at this write rate, default ones would not be recycled for hours. */
-const log = { segmentBytes: 2 * 2 ** 20 };
+/** A short log in small segments: at this write rate, the default one would grow for hours. */
+const settings = { keptEntries: 500, log: { segmentBytes: 2 * 2 ** 20 } };
 const value = 'x'.repeat(256);
 const mebibyte = 2 ** 20;
 /** Names a file that receives each sample as a line of JSON. */
@@ -120,7 +120,7 @@ test('memory and disk use stay flat under mixed traffic', async () => {
         name,
         peers,
         historyMs,
-        settings: { log },
+        settings,
         dataDir: join(directory, name),
       }),
     ),
