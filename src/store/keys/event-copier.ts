@@ -7,7 +7,7 @@ import { hasFeature } from '../runtime/active-features.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { levelRemedy } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline, type Limits } from '../runtime/deadline.ts';
+import type { Limits } from '../runtime/deadline.ts';
 import type { EventCommand } from '../runtime/executor.ts';
 import { hasCode, mayBeApplied } from '../runtime/failures.ts';
 import { CopiedCommand, isRejected, tooLarge } from './copied-command.ts';
@@ -15,14 +15,11 @@ import { CopySpace } from './copy-space.ts';
 import { type Copy, prefixOf, tagged } from './event-copies.ts';
 
 const defaultQuotaBytes = 2 * 2 ** 30;
-/** Shares of the quota, for each workflow. */
-const shares = { recount: 1 / 256, warn: 1 / 16, reject: 1 / 2 };
 /** The share for the payloads that one write's copies repeat. It counts at most the default quota, to bound memory. */
 const repeatedShare = 1 / 16;
 
 /** For more workflows, an error names their common prefix. */
 const namedPrefixesMax = 4;
-const spaceRemedy = `delete those that you do not need, or ${levelRemedy}`;
 
 export class EventCopier {
   readonly #core: Core;
@@ -63,9 +60,9 @@ export class EventCopier {
     // A write that sends an event again frees the space of its old copy.
     const replacesCopy = command.changes.deletes?.some((key) => key.startsWith(eventCopyPrefix));
     const needsSpace = this.#core.executor.cluster.isNative && !replacesCopy;
-    // All other writes are sent without a wait, and so keep their turn.
-    const crowded = needsSpace ? queues.filter((queue) => this.#seemsFull(queue)) : [];
-    for (const queue of crowded) await this.#requireSpace(queue, command.limits());
+    const spaces = needsSpace ? queues.map((queue) => this.#spaceOf(queue)) : [];
+    // Only a doubtful estimate makes the write wait, so all others keep their turn.
+    for (const space of spaces) if (space.seemsFull()) await space.requireRoom(command.limits());
     const reply = await new CopiedCommand(this.#core, command, copies).send();
     for (const copy of copies) this.#spaceOf(copy.event.queue).add(copy);
     for (const queue of queues) this.#announce(queue);
@@ -81,32 +78,9 @@ export class EventCopier {
     return executor.cluster.has('release-0.7');
   }
 
-  /** Also warns well before that. */
-  #seemsFull(queue: ByteString): boolean {
-    const share = this.#spaceOf(queue).estimateBytes() / this.#quotaBytes;
-    if (share >= shares.warn) {
-      const text = `${copiesUnder(queue)} take a sixteenth of the store's quota, and sends are rejected at half of it: ${spaceRemedy}`;
-      warnOnce(text, this.#core.logger);
-    }
-    return share >= shares.reject;
-  }
-
-  /** Rejecting one workflow's sends leaves room for all other writes. */
-  async #requireSpace(queue: ByteString, limits: Limits): Promise<void> {
-    const deadline = new Deadline(this.#core.client, limits);
-    const measuring = deadline.for(this.#spaceOf(queue).measureBytes());
-    const bytes = await measuring.finally(() => deadline.end());
-    const hasSpace = bytes !== undefined && bytes < this.#quotaBytes * shares.reject;
-    if (hasSpace) return;
-    const text = `cannot send-or-start, because ${copiesUnder(queue)} take half of the store's quota: ${spaceRemedy}`;
-    throw new QuorateError('no-space', text);
-  }
-
   #spaceOf(queue: ByteString): CopySpace {
-    if (!this.#spaces.has(queue)) {
-      const recountBytes = this.#quotaBytes * shares.recount;
-      this.#spaces.set(queue, new CopySpace(this.#core, prefixOf(queue), recountBytes));
-    }
+    if (!this.#spaces.has(queue))
+      this.#spaces.set(queue, new CopySpace(this.#core, prefixOf(queue), this.#quotaBytes));
     return this.#spaces.get(queue)!;
   }
 
@@ -148,9 +122,6 @@ function copiesFor(
 const queuesOf = (copies: readonly Copy[]): ByteString[] => [
   ...new Set(copies.map(({ event }) => event.queue)),
 ];
-
-const copiesUnder = (queue: ByteString): string =>
-  `the copies of events under ${toText(prefixOf(queue))}`;
 
 /** The store does not say which key it has denied, and the caller does not know of the copies. */
 function namingCopies(cause: unknown, queues: readonly ByteString[]): QuorateError {
