@@ -1,5 +1,6 @@
 /** Watches across threads. The worker pauses a watch while too many batches are unacknowledged. */
 import { whenFired } from '../../base/cancel-signal.ts';
+import type { Logger } from '../../ports/logger.ts';
 import type { Backend, BackendWatch, WatchReceiver } from '../backends/backend.ts';
 import { decodeKeyValues, encodeKeyValues } from './key-value-bytes.ts';
 import type { MainChannel, WorkerChannel } from './protocol.ts';
@@ -12,12 +13,14 @@ const unacknowledgedMax = 8;
  */
 class ProgressReports {
   readonly #channel: WorkerChannel;
+  readonly #logger: Logger;
   /** Revisions, by watch. */
   #unsent = new Map<number, number>();
   #isSending = false;
 
-  constructor(channel: WorkerChannel) {
+  constructor(channel: WorkerChannel, logger: Logger) {
     this.#channel = channel;
+    this.#logger = logger;
   }
 
   add(id: number, revision: number): void {
@@ -37,15 +40,18 @@ class ProgressReports {
     while (this.#unsent.size > 0) {
       const report = { ids: [...this.#unsent.keys()], revisions: [...this.#unsent.values()] };
       this.#unsent = new Map();
-      // It fails only once the channel has ended, which closes the watches.
-      await this.#channel.call('watchProgress', report).catch(() => {});
+      await this.#channel.call('watchProgress', report).catch((err: unknown) => {
+        // The channel's end closes the watches.
+        if (this.#channel.ended.aborted) return;
+        this.#logger.warn({ err }, 'could not report the progress of watches');
+      });
     }
     this.#isSending = false;
   }
 }
 
 export function serveWatches(channel: WorkerChannel, backend: Backend): void {
-  const progress = new ProgressReports(channel);
+  const progress = new ProgressReports(channel, backend.logger);
   const watches = new Map<number, { unacknowledged: number; watch?: BackendWatch }>();
   whenFired([channel.ended], () => {
     for (const { watch } of watches.values()) watch?.close();
