@@ -22,7 +22,7 @@ const roundMs = 1_500;
 const samples = 120;
 const historyMs = soakDurationMs / 20;
 const keep = { count: 100, ageMs: historyMs };
-/** A short log in small segments: at this write rate, the default one would grow for hours. */
+/** A short log in small segments: at this write rate, default segments would not be recycled for hours. */
 const settings = { keptEntries: 500, log: { segmentBytes: 2 * 2 ** 20 } };
 const value = 'x'.repeat(256);
 const mebibyte = 2 ** 20;
