@@ -36,6 +36,7 @@ const featureNames = {
   'release-0.5': ['release-0.5'],
   'release-0.6': ['release-0.6'],
   'release-0.7': ['release-0.7'],
+  'release-0.8': ['release-0.8'],
 } as const;
 
 /** A release that changed what members log or send. */

@@ -25,18 +25,24 @@ export interface Fixture {
   unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip' | 'cluster'): string;
 }
 
-export const fixtures = ['0.1', '350120c', 'e5ad7aa', 'a8fd7da8', 'b235f3d3', 'c5ea54b4'].map(
-  (release): Fixture => {
-    const written = path.join(import.meta.dirname, 'written', release);
-    return {
-      release,
-      facts: JSON.parse(readFileSync(path.join(written, 'facts.json'), 'utf8')) as Facts,
-      unpacked(name) {
-        const folder = mkdtempSync(path.join(tmpdir(), 'quorate-compat-'));
-        onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-        unpack(path.join(written, `${name}.packed`), folder);
-        return folder;
-      },
-    };
-  },
-);
+export const fixtures = [
+  '0.1',
+  '350120c',
+  'e5ad7aa',
+  'a8fd7da8',
+  'b235f3d3',
+  'c5ea54b4',
+  '01d60b18',
+].map((release): Fixture => {
+  const written = path.join(import.meta.dirname, 'written', release);
+  return {
+    release,
+    facts: JSON.parse(readFileSync(path.join(written, 'facts.json'), 'utf8')) as Facts,
+    unpacked(name) {
+      const folder = mkdtempSync(path.join(tmpdir(), 'quorate-compat-'));
+      onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+      unpack(path.join(written, `${name}.packed`), folder);
+      return folder;
+    },
+  };
+});

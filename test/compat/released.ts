@@ -24,6 +24,7 @@ export const releases = [
   'a8fd7da8',
   'b235f3d3',
   'c5ea54b4',
+  '01d60b18',
 ] as const;
 export type Release = (typeof releases)[number];
 export const latestRelease = releases.at(-1)!;

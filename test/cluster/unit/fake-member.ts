@@ -33,7 +33,7 @@ export class FakeMember {
   readonly replicas = new Map<number, FakeGroup>();
   readonly system: FakeGroup;
   readonly group: FakeGroup;
-  releases: Release[] = ['release-0.4', 'release-0.5', 'release-0.6', 'release-0.7'];
+  releases: Release[] = ['release-0.4', 'release-0.5', 'release-0.6', 'release-0.7', 'release-0.8'];
   /** The disconnected members. */
   down: number[] = [];
   /** How long the others have been silent. */
