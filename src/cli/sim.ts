@@ -194,6 +194,8 @@ async function runMany({ from, seeds, minutes, processes, json }: RunManyOptions
         }, seedMsMax);
         return;
       }
+      // Node sends messages of its own, as under `--watch`.
+      if (update.type !== 'run') return;
       seed = undefined;
       tally.add(update.numbers);
       if (update.failure === undefined) return;

@@ -8,11 +8,22 @@ import { isError } from '../base/type-checks.ts';
 /** An error with a system error code, as thrown by Node. */
 export type SystemError = Error & { readonly code?: string };
 
+/** From Node 24 on, `rmSync()` reports these errors only by the text of glibc, musl or macOS. */
+const uncodedTexts: readonly (readonly [RegExp, string])[] = [
+  [/^Too many open files in system/, 'ENFILE'],
+  [/^(Too many open files|No file descriptors available)/, 'EMFILE'],
+  [/^No space left on device/, 'ENOSPC'],
+  [/^(Dis[ck] q|Q)uota exceeded/, 'EDQUOT'],
+  [/^Read-only file system/, 'EROFS'],
+];
+
 /** Returns an error's system code, or the empty string. */
 export function systemCode(error: unknown): string {
   if (!isError(error)) return '';
   const { code } = error as SystemError;
-  return typeof code === 'string' ? code : '';
+  if (code !== '') return typeof code === 'string' ? code : '';
+  const text = /Unknown error: (.*)/.exec(error.message)?.[1] ?? '';
+  return uncodedTexts.find(([pattern]) => pattern.test(text))?.[1] ?? '';
 }
 
 const diskCodes: Readonly<Record<string, ErrorCode>> = {

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { bcryptCost } from '../../ports/bcrypt.ts';
 import { NodeBcrypt } from './node-bcrypt.ts';
@@ -12,6 +13,13 @@ const matches = (password: string, hash: string): Promise<unknown> =>
 test('accepts only the matching password, with concurrent calls', async () => {
   const asked = ['secret', 'Secret', '', 'secret'].map((password) => matches(password, known));
   expect(await Promise.all(asked)).toEqual([true, false, false, true]);
+});
+
+test("takes no message of Node's for a match", async () => {
+  const started = once(process, 'worker');
+  const result = new Promise((resolve) => new NodeBcrypt().matches('wrong', known, resolve));
+  (await started)[0].emit('message', { 'watch:require': [] });
+  expect(await result).toBe(false);
 });
 
 test('reads the cost of a bcrypt hash, and rejects other input', () => {

@@ -37,7 +37,9 @@ export class NodeBcrypt implements Bcrypt {
   #start(): Worker {
     const library = packageRequire().resolve('bcryptjs');
     const worker = new Worker(program, { ...withoutPreloads(), eval: true, workerData: library });
-    worker.on('message', (same: boolean) => {
+    worker.on('message', (same: unknown) => {
+      // Node posts objects of its own, as under `--watch`, which must not pass for a match.
+      if (typeof same !== 'boolean') return;
       const answer = this.#waiting.shift();
       if (this.#waiting.length === 0) this.#rest(worker);
       answer?.(same);

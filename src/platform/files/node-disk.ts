@@ -14,6 +14,7 @@ import { type SystemProfile, systemProfile } from '../process/system-profile.ts'
 import { diskError, type Place, syncError } from '../system-errors.ts';
 import { foreignFile } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
+import { spaceOf } from './disk-space.ts';
 import { rename, syncDirectory, syncHandle } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
 import { makeDirectory } from './make-directory.ts';
@@ -141,10 +142,10 @@ export class NodeDisk implements Disk {
 
   space(answer: Answer<Space>): void {
     const look = async (at: string): Promise<Space> => {
-      const stats = await fs.promises.statfs(at);
+      const { freeBytes, totalBytes } = spaceOf(await fs.promises.statfs(at));
       return {
-        freeBytes: stats.bavail * stats.bsize,
-        totalBytes: stats.blocks * stats.bsize,
+        freeBytes,
+        totalBytes,
       };
     };
     settle(answer, this.#run('', 'reading metadata of', look));

@@ -143,7 +143,10 @@ export class IoThreads {
     }
     const runner: Runner = { worker, setup, slot, held: 0, state: 'starting', sinceMs: 0 };
     this.#runners.add(runner);
-    worker.on('message', (reply: IoReply) => this.#replied(runner, reply));
+    worker.on('message', (reply: IoReply) => {
+      // Node posts objects of its own, as under `--watch`.
+      if (Array.isArray(reply)) this.#replied(runner, reply);
+    });
     worker.on('error', (error: Error) => {
       // Its descriptors are closed, and their numbers may soon mean other files.
       if (runner.state !== 'starting') throw error;

@@ -1,8 +1,10 @@
 /** Converts LMDB errors to `QuorateError`s. */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { isError } from '../../base/type-checks.ts';
+import { spaceOf } from '../files/disk-space.ts';
 import { diskError } from '../system-errors.ts';
 
 /** The LMDB error numbers that map to specific error codes. */
@@ -35,8 +37,7 @@ export function storeError(error: unknown, doing: string, file?: string): Quorat
 function isFull(file: string | undefined): boolean {
   if (file === undefined) return false;
   try {
-    const { bavail, bsize } = fs.statfsSync(path.dirname(file));
-    return bavail * bsize < freeBytesMin;
+    return spaceOf(fs.statfsSync(path.dirname(file))).freeBytes < freeBytesMin;
   } catch {
     return false;
   }

@@ -7,6 +7,7 @@
  * file is verified before opening (check-file.ts) and each record's checksum on read
  * (record-form.ts).
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,6 +23,7 @@ import {
   type StoreWrite,
   storeKeyBytesMax,
 } from '../../ports/store.ts';
+import { spaceOf } from '../files/disk-space.ts';
 import { syncDirectory } from '../files/durable-files.ts';
 import { Pacer } from '../process/pacer.ts';
 import { systemProfile } from '../process/system-profile.ts';
@@ -457,13 +459,12 @@ const copyOverheadBytes = 256 * 2 ** 10;
  * already, or if defragmenting reclaims more than that.
  */
 function refuseIfFull(directory: string, { usedBytes, fileBytes }: StoreSize): void {
-  const { bavail, bfree, bsize, blocks } = fs.statfsSync(directory);
-  const marginBytes = Math.min(32 * 2 ** 20, (blocks * bsize) / 16);
-  const freeBytes = bavail * bsize;
+  const { totalBytes, freeBytes, rootFreeBytes } = spaceOf(fs.statfsSync(directory));
+  const marginBytes = Math.min(32 * 2 ** 20, totalBytes / 16);
   const isWayOut = freeBytes < marginBytes || fileBytes - usedBytes > marginBytes;
   const neededBytes = usedBytes + (isWayOut ? copyOverheadBytes : marginBytes);
   // ext4 keeps blocks for root. Once root has filled those, space that it frees is not "available".
-  const usableBytes = isWayOut && process.geteuid?.() === 0 ? bfree * bsize : freeBytes;
+  const usableBytes = isWayOut && process.geteuid?.() === 0 ? rootFreeBytes : freeBytes;
   if (usableBytes >= neededBytes) return;
   const text = `defragmenting needs ${neededBytes} free bytes, but the volume has ${usableBytes}: delete and compact more, or enlarge the volume`;
   throw new QuorateError('disk-full', text);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../files/temporary-directory.ts';
-import { withoutPreloads } from './worker-options.ts';
+import { startTrusting, withoutPreloads } from './worker-options.ts';
 
 it('changes no worker options if the process preloads no application modules', () => {
   const env = { NODE_OPTIONS: '--require /app/.pnp.cjs' };
@@ -34,6 +34,37 @@ it("a worker thread inherits the process's TLS, DNS and HTTP flags", async () =>
   const options = withoutPreloads({ execArgv, env: { NODE_OPTIONS } });
   const worker = new Worker(program, { ...options, eval: true });
   expect(await once(worker, 'message')).toEqual([['TLSv1.3', 'ipv4first', false, 30_000]]);
+});
+
+it('a worker gets --use-system-ca beside a preload, unless Node rejects it there', async () => {
+  const parent = { execArgv: ['-r', 'agent'], env: { NODE_OPTIONS: '--use-system-ca' } };
+  expect(startTrusting((options) => options.execArgv, parent)).toEqual(['--use-system-ca']);
+  const worker = startTrusting((options) => new Worker('', { ...options, eval: true }), parent);
+  expect(await once(worker, 'exit')).toEqual([0]);
+});
+
+it('ignores what Node posts from a thread, as it does under --watch', async ({
+  onTestFinished,
+}) => {
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const options = { name: 'a', dataDir: join(directory.path, 'data'), thread: true };
+  // Only Node 24 and later post these themselves.
+  const program = `const threads = require('node:worker_threads');
+    threads.Worker = class extends threads.Worker {
+      constructor(...args) {
+        super(...args);
+        process.nextTick(() => this.emit('message', { 'watch:require': ['a.js'] }));
+      }
+    };
+    require('node:module').syncBuiltinESMExports();
+    import('quorate/store').then(async ({ openStore }) => {
+      const store = await openStore({ ...${JSON.stringify(options)}, thread: false });
+      console.log(await store.counter('a').add());
+      await store.close();
+    })`;
+  const env = { ...process.env, WATCH_REPORT_DEPENDENCIES: '1' };
+  expect(execFileSync(process.execPath, ['-e', program], { env, encoding: 'utf8' })).toBe('1\n');
 });
 
 it('modules preloaded with --require run only once in a process whose store runs in a worker thread', async ({

@@ -10,8 +10,15 @@ export function brokenPart(credentials: Credentials): CredentialsPart | undefine
   if (key !== undefined && isRefused({ key })) return 'key';
   if (cert !== undefined && key !== undefined && isRefused({ cert, key })) return 'pair';
   if (authorities?.some((authority) => !isCertificate(authority)) === true) return 'authorities';
-  if (revocationLists?.some((crl) => isRefused({ crl })) === true) return 'revocationLists';
+  if (revocationLists?.flatMap(listsIn).some((crl) => isRefused({ crl })) === true)
+    return 'revocationLists';
   return undefined;
+}
+
+/** Splits a PEM text, because Node before 26.10 reads only its first revocation list. */
+export function listsIn(pem: string): string[] {
+  // Plain JavaScript can pass a buffer, and OpenSSL reports a text without any list.
+  return String(pem).match(/-----BEGIN X509 CRL-----.*?(?=-----BEGIN X509 CRL-----|$)/gs) ?? [pem];
 }
 
 /** Whether the text contains a certificate. OpenSSL accepts any text as a CA list. */

@@ -1,4 +1,5 @@
 /** TLS at the port level: which peers are accepted or rejected, and certificate renewal. */
+
 import fs from 'node:fs';
 import net from 'node:net';
 import tls from 'node:tls';
@@ -9,6 +10,7 @@ import { patienceMs } from '../../../test/processes/waiting.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ConnectTls, Credentials, Listener, ListenerTls } from '../../ports/streams.ts';
 import { NodeStreams } from '../net/node-streams.ts';
+import { contextOptions } from './tls-options.ts';
 
 const world = { until: untilReal };
 const pem = (name: string): string =>
@@ -127,6 +129,14 @@ describe('TLS on Node', () => {
       expect(accepted.length).toBe(1);
     },
   );
+
+  test('every revocation list of a PEM text applies', async () => {
+    const lists = [pem('revoked-none'), pem('revoked-list')];
+    const revocationLists = [`# two lists\n${lists.join('')}`];
+    expect(contextOptions({ revocationLists }).crl).toEqual(lists);
+    await listen({ credentials: { ...identity('server'), revocationLists } });
+    expect(await attempt({ credentials: identity('client') })).toBe('welcome');
+  });
 
   test.each(['foreign', 'expired', 'revoked', 'elsewhere'])(
     'a client rejects a server whose certificate is of the kind "%s"',

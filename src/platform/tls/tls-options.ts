@@ -6,7 +6,7 @@ import { isError } from '../../base/type-checks.ts';
 import type { AllowedNames, Credentials, ListenerTls, TlsProtocol } from '../../ports/streams.ts';
 import { tls } from '../node-modules.ts';
 import { systemCode } from '../system-errors.ts';
-import { brokenPart, isCertificate } from './broken-credentials.ts';
+import { brokenPart, isCertificate, listsIn } from './broken-credentials.ts';
 import { opensslSuites } from './cipher-suites.ts';
 
 /**
@@ -26,7 +26,7 @@ export function contextOptions(credentials: Credentials): SecureContextOptions {
     ...(certificate === undefined ? {} : { cert: certificate }),
     ...(key === undefined ? {} : { key }),
     ...(authorities === undefined ? {} : { ca: [...authorities] }),
-    ...(revocationLists === undefined ? {} : { crl: [...revocationLists] }),
+    ...(revocationLists === undefined ? {} : { crl: revocationLists.flatMap(listsIn) }),
   };
 }
 
