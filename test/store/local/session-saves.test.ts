@@ -9,6 +9,7 @@ import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessio
 import { json } from '../../../src/store.ts';
 import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
 import { begin, type Data, type Handler, sessionSite } from '../support/session-flows.ts';
+import { preferCopies } from '../support/session-rig.ts';
 
 const assign = (fields: Data) => (data: Data) => void Object.assign(data, fields);
 const add = (data: Data) => (data.count = Number(data.count) + 1);
@@ -262,6 +263,7 @@ it('a save fails once its expired session has been deleted', async () => {
 });
 
 it('a read adds its session to a full copy, unless the session was destroyed meanwhile', async () => {
+  preferCopies();
   const t = rig();
   const settings = { prefix: 's/', ttlMs: 900_000, call: {}, staleMs: 60_000, bytesMax: 1_000 };
   const sessions = new LocalSessions(t.store, settings);

@@ -9,6 +9,7 @@ import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
 import {
   localSite,
   metric,
+  preferCopies,
   type SiteOptions,
   sessionOptions,
   site,
@@ -17,6 +18,7 @@ import {
 import { all } from '../support/virtual-cluster.ts';
 
 async function setUp(options: SiteOptions = {}) {
+  preferCopies();
   const t = rig();
   const { backend } = t.store.core.client;
   const watch = backend.watch.bind(backend);
@@ -170,7 +172,9 @@ it('serves a reading request without yielding, so that its response is written o
   const ada = new Visitor();
   await ada.get(url, 'add');
   await t.pass(1_000);
-  expect([await ada.get(url), ended]).toEqual([1, [false, true]]);
+  // A new process reads from the store until a request has left its session unchanged.
+  await ada.get(url);
+  expect([await ada.get(url), ended]).toEqual([1, [false, false, true]]);
 });
 
 const change = (request: Request) => Object.assign(request.session, { count: 2 });

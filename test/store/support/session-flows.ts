@@ -7,14 +7,16 @@ import session from 'express-session';
 import { onTestFinished } from 'vitest';
 import { localSessions, sessionStore } from '../../../src/express-session.ts';
 import { override, rig } from './rig.ts';
-import { sessionOptions } from './session-rig.ts';
+import { preferCopies, sessionOptions } from './session-rig.ts';
 
 export type Data = Record<string, unknown>;
 export type Handler = (data: Data, request: Request, response: Response) => unknown;
 
 const options = { ...sessionOptions, rolling: true, cookie: { maxAge: 100_000 } };
 
-export async function sessionSite(kind: 'memory' | 'exact' | 'local') {
+/** @param options `findsBusy` lets it read from the store instead, which most tests of stale copies would cause */
+export async function sessionSite(kind: 'memory' | 'exact' | 'local', { findsBusy = false } = {}) {
+  if (!findsBusy) preferCopies();
   const t = rig();
   /** The feed's deliveries that a lag holds back. */
   let delayed: (() => unknown)[] | undefined;

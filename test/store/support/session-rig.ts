@@ -4,12 +4,19 @@ import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express';
 import session, { type SessionOptions } from 'express-session';
-import { onTestFinished } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import { type LocalSessionOptions, localSessions } from '../../../src/express-session.ts';
+import { BusySessions } from '../../../src/store/adapters/sessions/busy-sessions.ts';
 import type { Store } from '../../../src/store.ts';
 
 export const sessionOptions = { secret: 'test', resave: false, saveUninitialized: false };
 export type SiteOptions = Partial<SessionOptions & LocalSessionOptions>;
+
+/** Until the test ends, sessions are read from their copies however often they are saved, as in a site that mostly reads. */
+export function preferCopies(): void {
+  const spy = vi.spyOn(BusySessions.prototype, 'prefersStore').mockReturnValue(false);
+  onTestFinished(() => spy.mockRestore());
+}
 
 export function localSite(store: Store, options: SiteOptions = {}): Promise<string> {
   return site(localSessions(session, store, { ...sessionOptions, staleMs: 60_000, ...options }));

@@ -6,11 +6,12 @@ import { ChurnMap } from '../../../base/churn-map.ts';
 import type { Logger } from '../../../ports/logger.ts';
 import type { Store } from '../../store.ts';
 import { newAttachments } from './attached.ts';
+import { BusySessions } from './busy-sessions.ts';
 import { Extensions } from './extensions.ts';
-import { Mirror, type MirrorSettings } from './mirror.ts';
+import { type Copy, Mirror, type MirrorSettings } from './mirror.ts';
 import { type Loaded, OpenSession, type SessionHost } from './open-session.ts';
 import { Overlaps } from './overlaps.ts';
-import { SessionMap } from './session-map.ts';
+import { type Found, SessionMap } from './session-map.ts';
 import { contentsOf, type Stamper } from './stamp.ts';
 import type { SessionContent, SessionSettings, Sessions } from './stored-sessions.ts';
 
@@ -20,6 +21,8 @@ export interface Visit {
   readonly stamp: string | undefined;
   readonly stamper: Stamper;
   loaded?: SessionContent | undefined;
+  /** What it loaded, until the response has shown whether it changed that. */
+  uncounted?: { readonly id: string; readonly contents: string } | undefined;
   /** What the stamp has been found to stand for. */
   matched?: { readonly id: string; readonly contents: string };
 }
@@ -31,6 +34,7 @@ export class LocalSessions implements Sessions {
   readonly #logger: Logger;
   readonly #host: SessionHost;
   readonly #mirror: Mirror;
+  readonly #busy: BusySessions;
   readonly #extensions: Extensions;
   /** By the result of `get`, and by the library's object. */
   readonly #open = newAttachments<OpenSession>();
@@ -47,6 +51,7 @@ export class LocalSessions implements Sessions {
       ttlMs: settings.ttlMs,
     };
     this.#mirror = new Mirror(store.core, settings);
+    this.#busy = new BusySessions(store.core.clock, this.#mirror.feed);
     this.#extensions = new Extensions(client, map);
   }
 
@@ -54,7 +59,9 @@ export class LocalSessions implements Sessions {
     const visit = this.entering;
     this.entering = undefined;
     if (visit === undefined) return this.#readExactly(id, undefined);
-    const local = this.#readLocally(id, visit);
+    const copy = visit.stamp ? this.#mirror.get(id) : undefined;
+    if (copy && this.#busy.prefersStore(copy)) return this.#readBusy(id, visit);
+    const local = copy && this.#readLocally(id, visit, copy);
     this.#mirror[local ? 'hits' : 'misses']++;
     return local ?? this.#readExactly(id, visit);
   }
@@ -123,12 +130,13 @@ export class LocalSessions implements Sessions {
    */
   stampFor(visit: Visit, session: SessionContent | null | undefined): string | undefined {
     const open = session ? this.#open.get(session) : undefined;
+    const contents = open && contentsIfJson(open);
+    this.#count(visit, contents);
     if (open === undefined || this.#mirror.lastWrite(open.id) > open.writes) {
       const mayHaveStamp = visit.stamp !== undefined || visit.loaded !== undefined;
       return mayHaveStamp ? '' : undefined;
     }
     const { id, seen } = open;
-    const contents = contentsIfJson(open);
     if (contents === undefined) return '';
     const isMatched = visit.matched?.id === id && visit.matched.contents === contents;
     const stamp = isMatched ? visit.stamp : visit.stamper(id, contents);
@@ -137,31 +145,52 @@ export class LocalSessions implements Sessions {
     return stamp !== visit.stamp || isExtended ? stamp : undefined;
   }
 
-  #readLocally(id: string, visit: Visit): SessionContent | undefined {
-    const copy = visit.stamp ? this.#mirror.get(id) : undefined;
-    const found = copy && this.map.parse(id, copy.text, copy.revision);
-    if (!copy || !found?.value || !(this.map.leftMs(found.seen) > 0)) return undefined;
+  #count(visit: Visit, contents: string | undefined): void {
+    const { uncounted } = visit;
+    visit.uncounted = undefined;
+    if (uncounted)
+      this.#busy.noteRequest(this.#mirror.peek(uncounted.id), contents !== uncounted.contents);
+  }
+
+  #readLocally(id: string, visit: Visit, copy: Copy): SessionContent | undefined {
+    const found = this.map.parse(id, copy.text, copy.revision);
+    if (!found?.value || !(this.map.leftMs(found.seen) > 0)) return undefined;
     const { value, seen } = found;
     const contents = contentsOf(value);
     // Saves an HMAC per request. The stamp differs again only with another secret.
     if (copy.stamp !== visit.stamp) copy.stamp = visit.stamper(id, contents);
     if (copy.stamp !== visit.stamp) return undefined;
     visit.matched = { id, contents };
+    visit.uncounted = visit.matched;
     visit.loaded = value;
     const localRead = this.#host.overlaps.noteRead(copy);
     this.#opened(id, value, { seen, contents, localRead }).writes = this.#mirror.writes;
     return value;
   }
 
+  /** Reads from the store, and from the copy only if the store does not respond. */
+  async #readBusy(id: string, visit: Visit): Promise<SessionContent | undefined> {
+    const { writes } = this.#mirror;
+    const reading = this.map.read(id);
+    const copy = (await this.#busy.succeeds(reading)) ? undefined : this.#mirror.get(id);
+    const local = copy && this.#readLocally(id, visit, copy);
+    this.#mirror[local ? 'hits' : 'misses']++;
+    return local ?? this.#loaded(await reading, visit, writes);
+  }
+
   async #readExactly(id: string, visit: Visit | undefined): Promise<SessionContent | undefined> {
     const { writes } = this.#mirror;
     const reading = this.map.read(id);
-    const found = await (visit ? this.#mirror.fill(id, reading) : reading);
+    return this.#loaded(await (visit ? this.#mirror.fill(id, reading) : reading), visit, writes);
+  }
+
+  /** @param writes the mirror's count when the exact read began */
+  #loaded(found: Found<SessionContent> | undefined, visit: Visit | undefined, writes: number) {
     if (!found?.value) return undefined;
     const { value, seen } = found;
-    if (visit) visit.loaded = value;
-    const loaded = { seen, contents: contentsOf(value), localRead: undefined };
-    this.#opened(id, value, loaded).writes = writes;
+    const [id, contents] = [seen.key, contentsOf(value)];
+    if (visit) Object.assign(visit, { loaded: value, uncounted: { id, contents } });
+    this.#opened(id, value, { seen, contents, localRead: undefined }).writes = writes;
     return value;
   }
 

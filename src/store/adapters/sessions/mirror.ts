@@ -15,6 +15,7 @@ import { Feed } from '../../local/feed.ts';
 import { localStateOf } from '../../local/local-state.ts';
 import { ownText } from '../../local/own-text.ts';
 import type { Core } from '../../runtime/core.ts';
+import { savesAfter } from './busy-sessions.ts';
 import type { Found } from './session-map.ts';
 
 export interface MirrorSettings {
@@ -27,6 +28,8 @@ export interface Copy {
   readonly text: string;
   readonly revision: number;
   stamp: string | undefined;
+  /** A score of how often it is saved. See busy-sessions.ts. */
+  saves: number;
   /** Once it has left the mirror: the last monotonic time at which it was proven current. */
   provenMs: number | undefined;
 }
@@ -93,6 +96,11 @@ export class Mirror {
     const isUsable =
       this.feed.isFresh() && this.#has(this.#ownWrites.peek(id)) && this.#has(this.#ownClear);
     return isUsable ? this.#copies.get(id) : undefined;
+  }
+
+  /** The copy, even if it must not be read. */
+  peek(id: string): Copy | undefined {
+    return this.#copies.peek(id);
   }
 
   /** Adds the result of an exact read, so that active sessions displace idle ones in a full copy. */
@@ -176,10 +184,11 @@ export class Mirror {
     // One character beyond ASCII can double the size of the whole string.
     const textBytes = text.length * (text.length === utf8Bytes ? 1 : 2);
     const size = entryBytes + this.name.length + id.length + textBytes;
+    const saves = savesAfter(this.#copies.peek(id));
     // An id from a cookie is a slice of the whole header.
     this.#copies.set(
       ownText(id),
-      { text, revision, stamp: undefined, provenMs: undefined },
+      { text, revision, stamp: undefined, saves, provenMs: undefined },
       { size },
     );
     return size;
