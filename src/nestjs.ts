@@ -2,7 +2,7 @@
 import { whenFired } from './base/cancel-signal.ts';
 import { checkOptions, notOptions, warnUnknownFields, wrongValue } from './base/known-options.ts';
 import { Lifecycle, type ShutdownOptions } from './nestjs/lifecycle.ts';
-import { type Class, type Injection, type Modules, nest } from './nestjs/nest.ts';
+import { type Class, type Injection, type Modules, nest, placeHooks } from './nestjs/nest.ts';
 import {
   getQueueToken,
   type RegisterQueueOptions,
@@ -174,12 +174,12 @@ export class QuorateModule {
  * Nest has no hook before `onModuleDestroy`, so one module takes a place before all others, and one
  * behind them.
  */
-function hooksProvider(host: Class, distance: number) {
+function hooksProvider(host: Class, place: number) {
   const useFactory = (lifecycle: Lifecycle, modules: Modules): object => {
     const hosts = [...modules.values()].filter((each) => each.metatype === host);
     if (hosts.length > 1)
       throw wrongValue('the number of imports of QuorateModule.forRoot()', hosts.length, '1');
-    hosts[0]!.distance = distance;
+    placeHooks(hosts[0]!, place);
     return { ...lifecycle.hooks };
   };
   return {

@@ -4,7 +4,7 @@ import type { QuorateError } from '../base/errors.ts';
 import { OpenRequests } from '../platform/http/open-requests.ts';
 import { NodeClock } from '../platform/node-clock.ts';
 import { after, endOfTurn } from '../ports/sleep.ts';
-import { closeAfterMs, type Deadlines, deadlinesOf } from '../service/deadlines.ts';
+import { closeAfterMs, type Deadlines, deadlinesOf, servesUntilMs } from '../service/deadlines.ts';
 import { Shutdown } from '../service/shutdown.ts';
 import type { Store } from '../store/store.ts';
 import { httpServerOf, type Modules } from './nest.ts';
@@ -35,11 +35,13 @@ export class Lifecycle implements Application {
   /** Not the store's clock, which stands still in `memoryStore()`. */
   readonly #clock = new NodeClock();
   readonly #shutdown: Shutdown;
-  readonly #requests = new OpenRequests();
+  readonly #requests = new OpenRequests(this.#clock);
   readonly #stop = new AbortController();
   readonly #onStopped: (error: QuorateError) => void;
   /** The listeners that are running. `work()` does not wait for them, but they use providers. */
   readonly #listeners = new Set<Promise<unknown>>();
+  /** When the first signal came. */
+  #signalAtMs: number | undefined;
   /** Undefined until the application has started. */
   #workers: readonly { readonly ended: Promise<void>; readonly drainMs: number }[] | undefined;
 
@@ -62,6 +64,7 @@ export class Lifecycle implements Application {
   }
 
   retire(): void {
+    this.#signalAtMs ??= this.#clock.monotonicMs();
     this.#shutdown.retire();
   }
 
@@ -146,6 +149,7 @@ export class Lifecycle implements Application {
       const cancel = after(this.#clock, deadlines.drainMs, () => this.#requests.cutEventStreams());
       void this.#store.closed.then(cancel);
     }
+    const signalAtMs = this.#signalAtMs ?? this.#clock.monotonicMs();
     const workersEnded = () =>
       Promise.allSettled((this.#workers ?? []).map((each) => each.ended)).then(() =>
         Promise.allSettled(this.#listeners),
@@ -157,6 +161,8 @@ export class Lifecycle implements Application {
         return workersEnded();
       },
       settled: workersEnded,
+      servesUntilMs: () =>
+        servesUntilMs({ signalAtMs, lastRequestAtMs: this.#requests.arrivedAtMs }),
     });
   }
 }

@@ -28,6 +28,13 @@ export interface Module {
 
 export type Modules = ReadonlyMap<string, Module>;
 
+/** Modules with a higher place start earlier. Those of the application lie between 0 and `Number.MAX_VALUE`. */
+export function placeHooks(module: Module, place: number): void {
+  module.distance = place;
+  // Nest 12.8 sorts by this first, and assigns it just before it does.
+  Object.defineProperty(module, 'hooksPriority', { get: () => place, set() {} });
+}
+
 export interface ContextId {
   /** What the application's `ContextIdStrategy` gives durable providers as `REQUEST`. */
   readonly payload?: unknown;

@@ -36,6 +36,22 @@ export function closeAfterMs({ drainMs, graceMs, hooksMs }: Deadlines): number {
   return drainMs + graceMs + hooksMs;
 }
 
+/** A shutdown of Nest, whose HTTP server may deliberately serve on. The times are on one clock. */
+export interface Serving {
+  readonly signalAtMs: number;
+  readonly lastRequestAtMs: number;
+}
+
+/** This leaves 4 s of the usual 30 for closing. */
+const servingMsMax = 26_000;
+/** After so long without a request, the load balancer has dropped the replica. */
+const quietMs = 10_000;
+
+/** Until when requests keep the store open, if {@link closeAfterMs} has passed. */
+export function servesUntilMs({ signalAtMs, lastRequestAtMs }: Serving): number {
+  return Math.min(signalAtMs + servingMsMax, lastRequestAtMs + quietMs);
+}
+
 /** When the process exits, even if the store has not closed. */
 export function exitAfterMs(deadlines: Deadlines): number {
   return closeAfterMs(deadlines) + deadlines.leaveMs;

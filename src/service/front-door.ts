@@ -1,7 +1,8 @@
 /** The HTTP server of a service. It answers the probes itself, and passes other requests to the application. */
 import { CancelController } from '../base/cancel-signal.ts';
 import type { IncomingMessage, Server, ServerResponse } from '../platform/http/node-types.ts';
-import { OpenRequests } from '../platform/http/open-requests.ts';
+import { OpenConnections } from '../platform/http/open-connections.ts';
+import { OpenRequests, until } from '../platform/http/open-requests.ts';
 import { createServer, sharesPort } from '../platform/http/service-server.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -17,28 +18,28 @@ const notFound: ServiceListener = (_, response) => response.writeHead(404).end()
 /** How long a request waits for the start, where no readiness probe keeps it away. */
 const heldMsMax = 10_000;
 
-/** How long a connection that was accepted just before the shutdown may take to send its request. */
-const firstRequestMsMax = 500;
+/** How long the shutdown waits for a connection's first byte. A browser may never use one that it has opened. */
+const firstRequestMsMax = 2_000;
+/** So soon after a request, the next may be on its way on a connection that looks idle. */
+const nextRequestMsMax = 500;
 
 export class FrontDoor {
-  readonly requests = new OpenRequests();
+  readonly requests: OpenRequests;
   readonly server: Server = createServer(
     (request, response) => void this.#answer(request, response),
   );
+  readonly #connections = new OpenConnections(this.server);
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #startEnded = new CancelController();
   #application: { readonly store: Store; readonly listener: ServiceListener } | undefined;
   #isClosing = false;
-  #acceptedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#clock = clock;
     this.#logger = logger;
+    this.requests = new OpenRequests(clock);
     this.requests.follow(this.server);
-    this.server.on('connection', () => {
-      this.#acceptedAtMs = clock.monotonicMs();
-    });
   }
 
   /** Until this call, the service is alive but not ready. */
@@ -52,13 +53,23 @@ export class FrontDoor {
     this.#isClosing = true;
     this.#startEnded.fire(undefined);
     this.requests.endKeepAlive();
-    if (this.server.listening) this.server.close();
+    this.#connections.stopListening();
   }
 
   /** After {@link FrontDoor.close}: resolves when only event streams remain. */
   async answered(): Promise<void> {
-    await sleep(this.#clock, this.#acceptedAtMs + firstRequestMsMax - this.#clock.monotonicMs());
-    await this.requests.answered();
+    const { requests } = this;
+    const [clock, connections] = [this.#clock, this.#connections];
+    const unusedUntilMs = clock.monotonicMs() + firstRequestMsMax;
+    const idleUntilMs = requests.arrivedAtMs + nextRequestMsMax;
+    const expectsRequest = (): boolean =>
+      (connections.hasUnused && clock.monotonicMs() < unusedUntilMs) ||
+      (connections.usedCount > requests.size && clock.monotonicMs() < idleUntilMs);
+    await until(() => {
+      if (!requests.areAnswered || expectsRequest()) return false;
+      connections.closeIdle();
+      return connections.usedCount <= requests.size;
+    });
   }
 
   /** Ends the event streams, and then idle connections, so that a hook that closes the server does not wait for them. */

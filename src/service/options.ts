@@ -22,6 +22,8 @@ export interface ServiceOptions {
   readonly port?: number | string | undefined;
   /** The address to listen on, unless `port` is a path. Default: all interfaces. */
   readonly host?: string | undefined;
+  /** How long to go on serving after the signal, with `/readyz` failing, before the shutdown. Default 0. */
+  readonly shutdownDelayMs?: number | undefined;
   /** How long requests and running work may go on at shutdown. Default 10,000. */
   readonly drainMs?: number | undefined;
   /** How long to wait for handlers after their signal. Default 5,000. */
@@ -31,6 +33,7 @@ export interface ServiceOptions {
 export interface ServiceSettings {
   readonly store: ServiceOptions['store'];
   readonly address: ListenAddress | undefined;
+  readonly shutdownDelayMs: number;
   readonly deadlines: Deadlines;
 }
 
@@ -38,6 +41,7 @@ const optionNames: NamesOf<ServiceOptions> = {
   store: 'object',
   port: true,
   host: 'text',
+  shutdownDelayMs: 'number',
   drainMs: 'number',
   graceMs: 'number',
 };
@@ -51,8 +55,9 @@ const mistypedPort = /^\d[^/\\]*$|:\d+$/;
 /** @throws QuorateError `invalid-config` */
 export function serviceSettings(options: ServiceOptions): ServiceSettings {
   checkOptions(options, optionNames, true);
-  const { store, drainMs, graceMs } = options;
+  const { store, shutdownDelayMs, drainMs, graceMs } = options;
   if (!store) throw wrongValue('store', store, 'the options of openStore()');
+  checkNumber('shutdownDelayMs', shutdownDelayMs, { max: Number.MAX_SAFE_INTEGER });
   checkNumber('drainMs', drainMs);
   checkNumber('graceMs', graceMs);
   checkOptions({ signal: store.signal }, { signal: 'signal' });
@@ -66,6 +71,7 @@ export function serviceSettings(options: ServiceOptions): ServiceSettings {
   return {
     store: { ...store, historyMs: store.historyMs ?? historyMsDefault },
     address: addressOf(options),
+    shutdownDelayMs: shutdownDelayMs ?? 0,
     deadlines: deadlinesOf({ drainMs, graceMs, leaveTimeoutMs }),
   };
 }

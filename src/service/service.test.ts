@@ -229,6 +229,69 @@ test('a connection that was accepted before the signal can still send its reques
   expect(await service.exited).toBe(0);
 });
 
+async function connected(service: ReturnType<typeof run>) {
+  await service.running;
+  const { server } = await service.context;
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  onTestFinished(() => void socket.destroy());
+  const [accepted] = await once(server, 'connection');
+  return { server, socket, accepted };
+}
+
+test('a response that has ended is sent in full, even if the application closes the server', async () => {
+  const size = 30_000_000;
+  const service = run(({ server, signal }) => {
+    signal.onabort = () => server.close();
+    return (_, response) => response.end(Buffer.alloc(size));
+  });
+  const { server, socket } = await connected(service);
+  socket.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
+  await once(socket, 'readable');
+  service.emit('signal');
+  await expect.poll(() => server.listening).toBe(false);
+  const received = await text(socket);
+  expect(received).toMatch(/^keep-alive: timeout=72\r$/im);
+  expect(received.length).toBeGreaterThan(size);
+  expect(await service.exited).toBe(0);
+});
+
+test('a request that is half received at the signal is answered', async () => {
+  const service = run(() => (_, response) => response.end('done'));
+  const { socket, accepted } = await connected(service);
+  socket.write('GET / HTTP/1.1\r\n');
+  await expect.poll(() => accepted.bytesRead).toBeGreaterThan(0);
+  service.emit('signal');
+  await sleep(100);
+  socket.write('host: a\r\n\r\n');
+  expect(await text(socket)).toMatch(/connection: close.*done$/s);
+});
+
+test('an upgraded connection is not waited for', async () => {
+  const service = run(({ server }) => void server.on('upgrade', () => {}), { drainMs: Infinity });
+  const { server, socket } = await connected(service);
+  socket.write('GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: a\r\n\r\n');
+  await once(server, 'upgrade');
+  service.emit('signal');
+  expect(await service.exited).toBe(0);
+});
+
+test('serves on during shutdownDelayMs, but is not ready', async () => {
+  const service = run(() => (_, response) => response.end(), { shutdownDelayMs: 600_000 });
+  await service.running;
+  service.emit('signal');
+  expect(await Promise.all(paths.map(service.statusOf))).toEqual([200, 503, 200]);
+  expect((await service.context).signal.aborted).toBe(false);
+  await service.store.close();
+  await service.exited;
+});
+
+test('shuts down once shutdownDelayMs has passed, which moves its deadlines', async () => {
+  const service = run(() => {}, { shutdownDelayMs: 1_500, drainMs: 0, graceMs: 0 }, 1_000);
+  await service.running;
+  service.emit('signal');
+  expect(await service.exited).toBe(0);
+});
+
 test('without a port, the callback may listen once it is ready', async () => {
   const start: StartService = async ({ server }) => {
     await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -274,6 +337,7 @@ test.each<[object, RegExp]>([
   [{ store, port: '8080x' }, /a port without a host/],
   [{ store, port: 'localhost:8080' }, /a port without a host/],
   [{ store, port: '70000' }, /port is 70000/],
+  [{ store, shutdownDelayMs: Infinity }, /shutdownDelayMs is Infinity/],
   [{ store, drainMs: -1 }, /drainMs is -1/],
   [{ store, dataDir: 'a' }, /unknown option `dataDir`/],
 ])('rejects the options %j', (options, message) => {

@@ -152,7 +152,8 @@ export class Service {
     this.#stage = 'stopping';
     const { clock, host, logger } = this.#ports;
     const deadlines = { ...this.#settings.deadlines, ...(!stop.drains && { drainMs: 0 }) };
-    const waitedMs = exitAfterMs(deadlines);
+    const delayMs = stop.drains ? this.#settings.shutdownDelayMs : 0;
+    const waitedMs = delayMs + exitAfterMs(deadlines);
     this.#undo.push(
       host.onUncaught((err) => this.#fail(err, 'an uncaught error occurred during the shutdown')),
       after(clock, waitedMs, () => {
@@ -164,7 +165,7 @@ export class Service {
       }),
     );
     if (stop.abortsOpening) this.#abortOpening.abort();
-    this.#stopped = this.#shutDown(deadlines).then(() => {
+    this.#stopped = this.#shutDown(deadlines, delayMs).then(() => {
       if (stop.exitCode !== undefined) host.exit(this.#hasFailed ? 1 : stop.exitCode);
       for (const undo of this.#undo) undo();
       this.#door.close();
@@ -173,12 +174,16 @@ export class Service {
     return this.#stopped;
   }
 
-  async #shutDown(deadlines: Deadlines): Promise<void> {
+  async #shutDown(deadlines: Deadlines, delayMs: number): Promise<void> {
     const { requests } = this.#door;
-    this.#door.close();
+    if (delayMs === 0) this.#door.close();
     const store = await this.#opened;
     if (store === undefined) return;
     const shutdown = new Shutdown(store, this.#ports.clock, deadlines);
+    if (delayMs > 0) {
+      await shutdown.delay(delayMs);
+      this.#door.close();
+    }
     const stopped = shutdown.stopWork(deadlines, {
       requestsEnded: () => this.#door.answered(),
       drain: () => requests.ended(),

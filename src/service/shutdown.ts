@@ -2,7 +2,8 @@
  * Shuts a store down together with its application, for `runService()` and the Nest module:
  *
  * 1. The member gives its vote away.
- * 2. Requests in flight end. Workers go on meanwhile, because a request may be waiting for a job.
+ * 2. Requests in flight end. Workers go on meanwhile, because a request may be waiting for a job. In the
+ *    second half of the drain, only those do whose queue has a pending `result()`.
  * 3. Workers start nothing new, and running work ends.
  * 4. The handlers that remain are signalled.
  * 5. The caller closes their dependencies, and then the store.
@@ -10,9 +11,8 @@
  * Invariant: once step 1 has begun, the store closes by its deadline, even if the caller never gets to step 5.
  */
 import { CancelController } from '../base/cancel-signal.ts';
-import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
-import { after, sleep } from '../ports/sleep.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { Store } from '../store/store.ts';
 import { closeAfterMs, type Deadlines } from './deadlines.ts';
 
@@ -24,6 +24,8 @@ export interface RunningWork {
   drain?(): Promise<unknown>;
   /** Resolves when what the handlers have started, and the store does not track, has ended. */
   settled?(): Promise<unknown>;
+  /** Until when on the monotonic clock the store stays open past its deadline. It is asked again then. */
+  servesUntilMs?(): number;
 }
 
 export class Shutdown {
@@ -50,6 +52,13 @@ export class Shutdown {
   retire(): void {
     const { client, leavesCluster } = this.#store.core;
     if (leavesCluster && !client.closed.aborted) client.backend.retire(true);
+  }
+
+  /** Step 1, and a time in which the store works as before, but reports that it is not ready. */
+  delay(delayMs: number): Promise<unknown> {
+    this.retire();
+    this.#store.core.tasks.isStopping = true;
+    return sleep(this.#clock, delayMs, [this.#closed]);
   }
 
   /** Steps 1 to 4. The store stays open for the application's hooks. Only the first call's arguments count. */
@@ -87,7 +96,8 @@ export class Shutdown {
     this.retire();
     tasks.isStopping = true;
     if (leavesCluster) tasks.holdRejections();
-    this.#closed.subscribe(this.#closeAfter(closeAfterMs(deadlines)));
+    this.#closeAtMs = clock.monotonicMs() + closeAfterMs(deadlines);
+    void this.#closeAtDeadline(work);
 
     await this.#endsBy(drainEndMs, work.requestsEnded());
     const leftMs = Math.max(0, drainEndMs - clock.monotonicMs());
@@ -102,17 +112,33 @@ export class Shutdown {
     this.#graceMs = 0;
   }
 
-  #closeAfter(delayMs: number): Cancel {
-    this.#closeAtMs = this.#clock.monotonicMs() + delayMs;
-    if (this.#closed.aborted) return () => {};
-    return after(this.#clock, delayMs, () => {
-      if (this.#store.core.tasks.ending.aborted) return;
-      this.#store.core.logger.warn(
-        { waitedMs: delayMs },
-        'closing the store although the application has not finished its shutdown: end the hook or request that it waits for, or raise `drainMs`',
-      );
-      void this.tryClose();
-    });
+  async #closeAtDeadline({ servesUntilMs = () => 0 }: RunningWork): Promise<void> {
+    const { tasks, logger, leavesCluster } = this.#store.core;
+    const clock = this.#clock;
+    const startMs = clock.monotonicMs();
+    const isOpenAt = async (atMs: number): Promise<boolean> => {
+      await sleep(clock, atMs - clock.monotonicMs(), [this.#closed]);
+      return !this.#closed.aborted && !tasks.ending.aborted;
+    };
+    const isServing = (): boolean => servesUntilMs() > clock.monotonicMs();
+    if (!(await isOpenAt(this.#closeAtMs))) return;
+    // Little time will be left for sealing the backup.
+    if (leavesCluster && isServing()) void this.#flush();
+    while (isServing()) if (!(await isOpenAt(servesUntilMs()))) return;
+    logger.warn(
+      { waitedMs: Math.round(clock.monotonicMs() - startMs) },
+      'closing the store although the application has not finished its shutdown: end the hook or request that it waits for, or raise `drainMs`',
+    );
+    await this.tryClose();
+  }
+
+  async #flush(): Promise<void> {
+    try {
+      await this.#store.flush();
+    } catch (err) {
+      const level = this.#store.core.tasks.ending.aborted ? 'debug' : 'warn';
+      this.#store.core.logger[level]({ err }, 'could not flush during the shutdown');
+    }
   }
 
   /** Waits for `work` until a time on the monotonic clock, and resolves to whether it has ended. */

@@ -1,9 +1,10 @@
 import { EventEmitter } from 'node:events';
 import { expect, test, vi } from 'vitest';
+import { NodeClock } from '../node-clock.ts';
 import { OpenRequests } from './open-requests.ts';
 
 test('steady traffic does not prolong the wait for the requests that were in flight', async () => {
-  const [server, requests] = [new EventEmitter(), new OpenRequests()];
+  const [server, requests] = [new EventEmitter(), new OpenRequests(new NodeClock())];
   requests.follow(server);
   const arrive = () => {
     const response = Object.assign(new EventEmitter(), { getHeader() {} });
@@ -20,7 +21,7 @@ test('steady traffic does not prolong the wait for the requests that were in fli
 });
 
 test('a pipelined request counts once it has the connection, which it may never get', async () => {
-  const [server, requests] = [new EventEmitter(), new OpenRequests()];
+  const [server, requests] = [new EventEmitter(), new OpenRequests(new NodeClock())];
   requests.follow(server);
   const response = Object.assign(new EventEmitter(), { socket: null });
   server.emit('request', {}, response);

@@ -1,12 +1,20 @@
 /** Follows the requests in flight on an application's HTTP server, for its shutdown. */
 
 import { ChurnMap } from '../../base/churn-map.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { ServerResponse } from './node-types.ts';
 
 const checkEveryMs = 25;
 
 export class OpenRequests {
   readonly #open = new ChurnMap<ServerResponse, ServerResponse>();
+  readonly #clock: Clock;
+  /** When the last request arrived, on the monotonic clock. */
+  arrivedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /** @param server also an HTTPS or HTTP/2 server */
   follow(server: {
@@ -16,6 +24,7 @@ export class OpenRequests {
     ): unknown;
   }): void {
     server.prependListener('request', (_, response) => {
+      this.arrivedAtMs = this.#clock.monotonicMs();
       // A pipelined response waits behind another, and Node 20 never closes it if the client leaves then.
       if (response.socket === null) response.once('socket', () => this.#add(response));
       else this.#add(response);
@@ -27,20 +36,24 @@ export class OpenRequests {
     response.once('close', () => this.#open.take(response));
   }
 
-  /** Resolves when only event streams remain, which may never end. */
-  answered(): Promise<void> {
-    return this.#until(() => this.#open.values().every(isEventStream));
+  get size(): number {
+    return this.#open.size;
   }
 
-  /** Like {@link answered}, but ignores later requests, which a server that still listens gets without end. */
+  /** Whether only event streams remain, which may never end. */
+  get areAnswered(): boolean {
+    return this.#open.values().every(isEventStream);
+  }
+
+  /** Waits for the present requests, except event streams. A server that still listens gets others without end. */
   answeredSoFar(): Promise<void> {
     const earlier = this.#open.values();
-    return this.#until(() => earlier.every((each) => !this.#open.get(each) || isEventStream(each)));
+    return until(() => earlier.every((each) => !this.#open.get(each) || isEventStream(each)));
   }
 
   /** Resolves when no response is open. */
   ended(): Promise<void> {
-    return this.#until(() => this.#open.size === 0);
+    return until(() => this.#open.size === 0);
   }
 
   /** Their clients reconnect, to another replica. */
@@ -53,21 +66,22 @@ export class OpenRequests {
     for (const response of this.#open.values())
       if (!response.headersSent) response.setHeader('connection', 'close');
   }
+}
 
-  /** Polls, because no event says that a response has become a stream. It keeps no process alive. */
-  #until(isDone: () => boolean): Promise<void> {
-    return new Promise((resolve) => {
-      const check = (): void => {
-        if (isDone()) resolve();
-        else setTimeout(check, checkEveryMs).unref();
-      };
-      check();
-    });
-  }
+/** Polls, because no event says that a response has become a stream. It keeps no process alive. */
+export function until(isDone: () => boolean): Promise<void> {
+  return new Promise((resolve) => {
+    const check = (): void => {
+      if (isDone()) resolve();
+      else setTimeout(check, checkEveryMs).unref();
+    };
+    check();
+  });
 }
 
 /** Node may not keep the headers that were passed to `writeHead()`, so the request's count too. */
 function isEventStream(response: ServerResponse): boolean {
   const type = response.getHeader('content-type') ?? response.req?.headers.accept;
-  return response.headersSent && /^text\/event-stream/i.test(String(type));
+  const isStreaming = response.headersSent && !response.writableEnded;
+  return isStreaming && /^text\/event-stream/i.test(String(type));
 }

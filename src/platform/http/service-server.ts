@@ -10,10 +10,13 @@ export type ListenAddress =
   | { readonly port: number; readonly host?: string }
   | { readonly path: string };
 
+/** A load balancer reuses an idle connection for 60 s, and fails a request if we close it just then. */
+const keepAliveMs = 72_000;
+
 export function createServer(
   listener: (request: IncomingMessage, response: ServerResponse) => void,
 ): Server {
-  return http.createServer(listener);
+  return Object.assign(http.createServer(listener), { keepAliveTimeout: keepAliveMs });
 }
 
 /** Whether this is a worker of `node:cluster`, as under PM2, which gets traffic as soon as it listens. */
