@@ -103,10 +103,8 @@ export class KeyvStorage {
   /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     const existed = await Promise.all(keys.map((key) => this.delete(key)));
-    // Keyv 5 and 6 both call `on()`, but only 5 assigns a namespace. The result type is that of
-    // Keyv 5.
-    const isKeyv6 = this.#isAttached && !Object.hasOwn(this, 'namespace');
-    return (isKeyv6 ? existed : existed.includes(true)) as boolean;
+    // The result type is that of Keyv 5.
+    return (this.#isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
 
   /** Whether the key exists and has not expired. */
@@ -130,7 +128,9 @@ export class KeyvStorage {
 
   /** Iterates over the entries of one namespace, or of all namespaces. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: unknown], void> {
-    const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
+    const legacy = beginningOf(namespace);
+    // Keyv 6 adds the namespace to each key itself, so its keys are stored as they are.
+    const beginning = this.#isKeyv6 ? legacy : placeOf(namespace);
     const keyOf = (rest: string): string =>
       namespace !== undefined && rest.startsWith(unprefixedMark) ? rest.slice(1) : legacy + rest;
     for await (const [key, value] of this.#values.entries(beginning)) {
@@ -141,6 +141,11 @@ export class KeyvStorage {
     if (legacy === beginning) return;
     for await (const [key, value] of this.#values.unowned(legacy))
       yield [keyOf(key.slice(legacy.length)), value];
+  }
+
+  /** Keyv 5 and 6 both call `on()`, but only 5 assigns a namespace. */
+  get #isKeyv6(): boolean {
+    return this.#isAttached && !Object.hasOwn(this, 'namespace');
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Fastify: an order gets one receipt, no matter how often or to which instance it is sent. */
 import cookie from '@fastify/cookie';
 import session from '@fastify/session';
+import websocket from '@fastify/websocket';
 import Fastify from 'fastify';
 import { localSessions } from 'quorate/express-session';
 import { runService } from 'quorate/service';
@@ -21,7 +22,8 @@ async function chargeAtBank(order, { idempotencyKey }) {
 }
 
 await runService(options, async ({ store, server, onClose }) => {
-  const app = Fastify();
+  // With the service's server, plugins such as @fastify/websocket get its connections.
+  const app = Fastify({ serverFactory: () => server });
   onClose(() => app.close());
   // The limiter and the sessions answer inside this process, also while the store is down.
   const visitors = store.limiter('visitors', { points: 100, perMs: 60_000 });
@@ -31,6 +33,7 @@ await runService(options, async ({ store, server, onClose }) => {
     reply.header('retry-after', Math.ceil(retryAfterMs / 1000));
     return reply.code(429).send({ error: 'too many requests' });
   });
+  await app.register(websocket);
   await app.register(cookie);
   await app.register(
     localSessions(session, store, {
@@ -42,6 +45,9 @@ await runService(options, async ({ store, server, onClose }) => {
     }),
   );
 
+  app.get('/echo', { websocket: true }, (socket) => {
+    socket.on('message', (message) => socket.send(message));
+  });
   app.get('/orders/last', async (request) => ({ order: request.session.lastOrder ?? null }));
   app.post('/orders/:id/charge', (request) => {
     const { id } = request.params;

@@ -15,6 +15,7 @@ export const sizedFiles = [
   'test/package/examples.release.test.ts',
   'test/package/installed.release.test.ts',
   'test/package/nestjs.ci.test.ts',
+  'test/package/newest.release.test.ts',
   'test/package/node-versions.release.test.ts',
   'test/package/platforms.release.test.ts',
   'test/raft-properties/raft-properties.ci.test.ts',

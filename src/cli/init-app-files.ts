@@ -154,6 +154,9 @@ spec:
   template:
     metadata:
       labels: { app: "${name}" }
+      annotations:
+        # Otherwise the emptyDir keeps the cluster autoscaler from removing the node. A new replica copies the data.
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       # ${graceComment}
       terminationGracePeriodSeconds: ${graceSeconds}
@@ -188,6 +191,8 @@ ${environment(app)}
             failureThreshold: 5
           lifecycle:
             # Lets the Service stop sending requests before SIGTERM. It counts toward the grace period.
+            # It must be longer if a cloud load balancer sends straight to pods, as with AWS's IP targets or GKE's NEGs:
+            # cover the time that it takes to drop one, often 30 to 60 s, and add as much to terminationGracePeriodSeconds.
             preStop: { sleep: { seconds: 5 } }`;
 }
 

@@ -33,6 +33,9 @@ test('generates a Kubernetes Deployment with its Service and disruption budget',
   expect([service.spec.selector, selector.matchLabels]).toEqual([labels, labels]);
   expect(budget.spec).toEqual({ maxUnavailable: 1, selector });
   expect([replicas, strategy.rollingUpdate]).toEqual([5, { maxUnavailable: 0, maxSurge: 1 }]);
+  expect(template.metadata.annotations).toEqual({
+    'cluster-autoscaler.kubernetes.io/safe-to-evict': 'true',
+  });
   expect(template.spec.volumes).toEqual([{ name: 'store', emptyDir: {} }]);
   expect(template.spec.topologySpreadConstraints).toMatchObject([
     { topologyKey: 'topology.kubernetes.io/zone', labelSelector: selector },

@@ -24,12 +24,12 @@ export function spreadConstraint(name: string, { over }: { readonly over: string
 /** The start of a Dockerfile, which copies `files` and installs the dependencies. */
 export function installSteps(image: string, { files }: { readonly files: string }): string {
   return `FROM ${image} AS install
-# npm needs git for a dependency with a git URL, and slim images lack it.
+# For a dependency with a git URL, npm needs git, which slim images lack, and npm 12 needs --allow-git.
 RUN command -v git || apk add --no-cache git || \\
     (apt-get update && apt-get install -y --no-install-recommends git ca-certificates)
 WORKDIR /app
 COPY ${files} ./
-RUN npm ci --omit=dev
+RUN npm ci --omit=dev --allow-git=root
 
 FROM ${image}
 WORKDIR /app

@@ -7,6 +7,7 @@ import { restoreCluster } from '../../src/cluster.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
+import { echoOf } from './echo.ts';
 import { NewProject } from './new-project.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -93,6 +94,7 @@ test('the Fastify example charges each order once', { timeout: timeoutMs }, () =
       Array(2).fill('{"order":"7","receipt":1}'),
     );
     expect(await charge(8)).toBe('{"order":"8","receipt":2}');
+    expect(await echoOf(`${url}echo`, 'hello')).toBe('hello');
   }),
 );
 

@@ -21,7 +21,7 @@ export function installedFrom(sourceFor: (project: NewProject) => string): NewPr
   afterAll(() => project.remove());
   beforeAll(() => {
     project.npm('init', '-y');
-    project.npm(...install, sourceFor(project));
+    project.npm(...install, '--allow-git=root', sourceFor(project));
   }, runMsMax);
 
   it.each(firstExamples)('runs the documentation example at $place', async ({ code }) => {

@@ -7,14 +7,15 @@ import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { Visitor } from '../store/support/session-rig.ts';
 import { NewProject } from './new-project.ts';
+import { orNewest } from './versions.ts';
 
 const packages = [
   ...['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12.6.3`),
   ...['@nestjs/throttler@6.8.0', 'reflect-metadata@0.2.2', 'rxjs@7.8.2', 'fastify@5.12.10'],
   ...['@fastify/cookie@11.1.6', '@fastify/rate-limit@11.3.0', '@fastify/session@11.1.3'],
-  ...['rate-limiter-flexible@11.7.1', 'typescript@5.9.3', '@types/node@20.19.43'],
-  'newer-session@npm:@fastify/session@11.2.2',
-];
+  ...['rate-limiter-flexible@11.7.1', 'newer-session@npm:@fastify/session@11.2.2'],
+].map((spec) => (spec.startsWith('@fastify/session') ? spec : orNewest(spec)));
+const tools = ['typescript@5.9.3', '@types/node@20.19.43'];
 const compilerFlags =
   '--strict --skipLibCheck --experimentalDecorators --module nodenext --target es2022';
 
@@ -26,7 +27,7 @@ const local: string[] = [];
 const fastify: string[] = [];
 
 beforeAll(async () => {
-  project.installPackage(...packages);
+  project.installPackage(...packages, ...tools);
   const source = join(project.folder, 'instance.mts');
   copyFileSync(new URL('limiters/instance.mts.txt', import.meta.url), source);
   const compiler = project.tool('typescript', 'bin', 'tsc');

@@ -9,6 +9,7 @@ import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
 import { NewProject, runMsMax } from './new-project.ts';
 import { drainMs, secret, shutdownSuite, troubledApp } from './shutdown-suite.ts';
+import { orNewest } from './versions.ts';
 
 const example = join(import.meta.dirname, '../../examples/nest');
 const pinned: string = JSON.parse(readFileSync(join(example, 'package.json'), 'utf8')).dependencies[
@@ -36,8 +37,8 @@ describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
     afterAll(() => project.remove());
     beforeAll(() => {
       cpSync(example, cwd, { recursive: true });
-      const nest = ['common', 'core', 'platform-express', 'testing'].map(
-        (name) => `@nestjs/${name}@${version}`,
+      const nest = ['common', 'core', 'platform-express', 'testing'].map((name) =>
+        orNewest(`@nestjs/${name}@${version}`),
       );
       project.npm(
         'install',

@@ -3,15 +3,14 @@
  * newest. Only the quick tests that depend on Node itself are run: those of src/platform, and in the
  * soak tier also those that import its sockets and servers.
  */
-import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import { resultOfVitest } from '../../scripts/test-runner/suites.mjs';
 import { sized } from '../soak/sized.ts';
 import { readProject } from '../tidy/project.ts';
 import { NewProject } from './new-project.ts';
+import { runVitest } from './run-vitest.ts';
 import { node as nodeRuntime } from './runtimes.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -32,28 +31,6 @@ const files = [...readProject(root, []).files]
 const project = new NewProject();
 afterAll(() => project.remove());
 
-/** Runs the test files, and any programs they start, with the given Node. Returns the results. */
-function run(node: string, results: string) {
-  const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
-  const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
-  const args = [script, 'run', ...files, `--reporter=${reporter}`];
-  const env = {
-    QUORATE_TEST_MODULES: join(project.folder, 'modules'),
-    ...process.env,
-    PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
-    QUORATE_TIER: 'test',
-    // The flag --maxWorkers does not override the setting of vitest's projects.
-    VITEST_MAX_WORKERS: '2',
-    QUORATE_TEST_RESULTS: results,
-  };
-  return new Promise<ReturnType<typeof resultOfVitest>>((resolve) => {
-    const child = execFile(node, args, { cwd: root, env, maxBuffer: 2 ** 28 }, () => {
-      const ending = `ended with exit code ${child.exitCode}`;
-      resolve(resultOfVitest('tests', results, ending));
-    });
-  });
-}
-
 describe("the test files that exercise Node's own APIs", () => {
   it('are found by the file search', () => {
     expect(files.length).toBeGreaterThan(20);
@@ -63,7 +40,12 @@ describe("the test files that exercise Node's own APIs", () => {
     const node = nodeRuntime(project, version).command;
     const used = project.run(node, ['--version']).trim();
     if (version !== 'latest') expect(used).toMatch(new RegExp(`^v${version}\\b`));
-    const result = await run(node, join(project.folder, `${version}.json`));
+    const result = await runVitest({
+      node,
+      root,
+      files,
+      results: join(project.folder, `${version}.json`),
+    });
     // The run's summary shows only this message, and not the diff.
     const causes = result.failures.map(({ test, text }) => `${test}: ${text}`).join('\n');
     expect(result, causes).toMatchObject({ failures: [], skips: [] });

@@ -5,6 +5,7 @@ import * as vitest from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { memoryStore } from '../../../src/store.ts';
 import { NewProject } from '../../package/new-project.ts';
+import { orNewest } from '../../package/versions.ts';
 
 type Suite = (test: typeof vitest, Keyv: unknown, store: () => KeyvStorage) => void;
 
@@ -14,7 +15,7 @@ project.npm('init', '-y');
 // Install only what the suite imports. Its other dependencies (Vitest, a database) are unpinned.
 project.npm(
   ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'],
-  ...['keyv@5.6.0', 'keyv-6@npm:keyv@6.1.0'],
+  ...['keyv@5.6.0', `keyv-6@npm:${orNewest('keyv@6.2.0')}`],
   ...['bignumber.js@9.3.1', 'json-bigint@1.0.0', 'timekeeper@2.3.1'],
 );
 cpSync(project.unpack('@keyv/test-suite@2.1.2'), project.tool('@keyv', 'test-suite'), {
@@ -49,5 +50,18 @@ vitest.describe.each([
     const storage = (): KeyvStorage => new KeyvStorage(store, { prefix: `keyv-${version}/` });
     suite.default(test, Keyv, storage);
     suite.keyvIteratorTests(test, Keyv, storage);
+
+    vitest.it('lists and clears a namespace with a colon, and no other', async () => {
+      const [prices, shop] = ['shop:prices', 'shop'].map((namespace) =>
+        Reflect.construct(Keyv as () => void, [{ store: storage(), namespace }]),
+      );
+      await Promise.all([prices.set('tea', 1), shop.set('milk', 2)]);
+      const listed = [];
+      for await (const [, value] of prices.iterator()) listed.push(value);
+      await prices.clear();
+      vitest
+        .expect([listed, await prices.get('tea'), await shop.get('milk')])
+        .toEqual([[1], undefined, 2]);
+    });
   },
 );
