@@ -1,5 +1,5 @@
 /** Closes a member gracefully: logs the hashes of its last commands, and then transfers its leadership. */
-import { hasRelease } from '../base/features.ts';
+import { hasBehaviour, releaseOf } from '../base/behaviours.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import type { Context } from './context.ts';
 import { handOver } from './group/transfers.ts';
@@ -58,7 +58,9 @@ export class Closing {
   /** Without `cluster`, a short run may end before the level is activated, which is then imminent. */
   get #logsHashes(): boolean {
     const { system, isManaged, peers } = this.#context;
-    if (hasRelease(system.state.features, 'release-0.7')) return true;
-    return !isManaged && peers.allKnow(this.#parts.cluster.participants, 'release-0.7');
+    if (hasBehaviour(system.state.features, 'logged-hashes')) return true;
+    return (
+      !isManaged && peers.allKnow(this.#parts.cluster.participants, releaseOf('logged-hashes'))
+    );
   }
 }

@@ -7,6 +7,7 @@
  * Effects that depend on durability wait for the log.
  */
 
+import { type Behaviour, releaseOf } from '../base/behaviours.ts';
 import type { QuorateError } from '../base/errors.ts';
 import { hasRelease, knownFeatures, type Release } from '../base/features.ts';
 import { Appends } from './appends.ts';
@@ -220,7 +221,12 @@ export class Engine {
     this.#context.observer = observer;
   }
 
-  /** Whether the release level is active in the cluster. Once true, it stays true. */
+  /** Whether the behaviour is active in the cluster. Once true, it stays true. */
+  has(behaviour: Behaviour): boolean {
+    return this.knows(releaseOf(behaviour));
+  }
+
+  /** For code that manages levels: whether the release level is active. */
   knows(release: Release): boolean {
     return hasRelease(this.#context.system.state.features, release);
   }

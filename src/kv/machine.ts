@@ -3,9 +3,10 @@
  * it, and the members' URLs, all in one store. The service listens to what is applied.
  */
 
+import { hasBehaviour } from '../base/behaviours.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
-import { allFeatures, type Features, hasRelease, noFeatures } from '../base/features.ts';
+import { allFeatures, type Features, noFeatures } from '../base/features.ts';
 import { withAdditions, withoutAdditions } from '../base/prototypes.ts';
 import type {
   CommandContext,
@@ -242,7 +243,7 @@ export class KvMachine implements Machine {
   access(identity: AuthIdentity | undefined, features = allFeatures): Access {
     return new Access(this.rules, identity, (lease) => {
       const keys = this.leaseKeys(lease);
-      if (!hasRelease(features, 'release-0.4')) return keys;
+      if (!hasBehaviour(features, 'worker-session-owners')) return keys;
       return keys.concat(this.store.sessionKeys(lease, identity?.user).map((key) => toBytes(key)));
     });
   }
@@ -365,7 +366,7 @@ export class KvMachine implements Machine {
   #save(): void {
     withoutAdditions(() => {
       this.store.records.save();
-      this.model.save(hasRelease(this.#features, 'release-0.4'));
+      this.model.save(hasBehaviour(this.#features, 'work-budget'));
     });
   }
 
@@ -438,7 +439,7 @@ export class KvMachine implements Machine {
   #applyToModel(command: KvCommand): { value: unknown; events: KeyEvents } {
     const ranges = lockRangesIn(command);
     if (ranges.length > 0) this.store.promoteLocks(ranges);
-    if (hasRelease(this.#features, 'release-0.4')) this.model.checkCost(command);
+    if (hasBehaviour(this.#features, 'work-budget')) this.model.checkCost(command);
     const { outcome, events } = this.model.apply(command);
     if (ranges.length > 0 || command.type === 'lease-revoke')
       this.store.locks.index.observe(events);

@@ -10,8 +10,9 @@
  * way. Release 0.1 also skipped commands that had been removed from the definition, so clusters
  * that it created skip them until that activation.
  */
+import { hasBehaviour } from '../base/behaviours.ts';
 import { QuorateError } from '../base/errors.ts';
-import { hasRelease, noFeatures } from '../base/features.ts';
+import { noFeatures } from '../base/features.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
 import { unknown } from './call-wire.ts';
 import { type CommandHead, decodeHead } from './command-wire.ts';
@@ -39,7 +40,7 @@ export function versionRefusal(
     // the proposal and its apply.
     if (version < active) return unknown('command', name);
     if (
-      !hasRelease(context.features ?? noFeatures, 'release-0.2') &&
+      !hasBehaviour(context.features ?? noFeatures, 'commands-known') &&
       (skips(name) || context.hasSession === true)
     ) {
       return unknown('command', name);

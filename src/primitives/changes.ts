@@ -3,7 +3,7 @@
  * events of a write, a transaction or a handler's `writes`.
  */
 
-import type { Release } from '../base/features.ts';
+import type { Behaviour } from '../base/behaviours.ts';
 import { clearExpiry } from './key-expiry.ts';
 import { checkEvents, deliverEvents, eventShape } from './queue/events.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
@@ -37,10 +37,10 @@ export const changesShape = is.object({
 export type Changes = is.Infer<typeof changesShape>;
 
 /** The cluster feature that these changes require, for the `needs` of a store operation. */
-export function featureOfChanges(changes: Changes | undefined): Release | undefined {
-  if (featureOfTraits(changes?.pushes) !== undefined) return 'release-0.6';
-  if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'release-0.4';
-  return changes?.pushes?.some(featureOfPush) ? 'release-0.4' : undefined;
+export function featureOfChanges(changes: Changes | undefined): Behaviour | undefined {
+  if (featureOfTraits(changes?.pushes) !== undefined) return 'item-traits';
+  if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'full-writes';
+  return changes?.pushes?.some(featureOfPush) ? 'push-options' : undefined;
 }
 
 /** Applies all changes or, if it throws, none. */

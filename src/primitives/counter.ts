@@ -9,6 +9,7 @@ const counterKey = is.keyUnder(counterPrefix);
 
 export const getCounter = rule({
   name: 'counter-get',
+  since: 'always',
   query: true,
   args: counterKey,
   run: (view, key): number => readCounter(view, key),
@@ -16,6 +17,7 @@ export const getCounter = rule({
 
 export const addToCounter = rule({
   name: 'counter-add',
+  since: 'always',
   args: is.tuple(counterKey, is.integer),
   run(view, [key, by]): number {
     const sum = readCounter(view, key) + by;
@@ -29,6 +31,7 @@ export const addToCounter = rule({
 
 export const setCounter = rule({
   name: 'counter-set',
+  since: 'always',
   args: is.tuple(counterKey, is.integer),
   run: (view, [key, value]): number => store(view, key, value),
 });

@@ -31,7 +31,7 @@ export type HitCount = readonly [hits: number, leftMs: number];
 
 export const countHits = rule({
   name: 'limit-hit',
-  since: 'release-0.4',
+  since: 'hit-counts',
   args: hitShape,
   /** @returns null if no window is open. For `delete`, the count before it. */
   run(view, hit): HitCount | null {

@@ -68,7 +68,7 @@ export function onLongKeyTimer(view: NativeView, alias: string): void {
 }
 
 function newAlias(view: NativeView, key: ByteString): number | undefined {
-  if (key.length <= timerKeyBytesMax || !view.has('release-0.4')) return undefined;
+  if (key.length <= timerKeyBytesMax || !view.has('long-key-aliases')) return undefined;
   const alias = view.records.increment('#aliases');
   view.records.create(aliasKey(alias), null, toBytes(key));
   return alias;

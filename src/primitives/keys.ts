@@ -8,6 +8,7 @@ import { rule } from './view.ts';
 /** Returns the revisions of a key and attaches its value. */
 export const getKey = rule({
   name: 'get',
+  since: 'always',
   query: true,
   args: is.key,
   run(view, key): readonly [modRevision: number, createRevision: number] | null {
@@ -25,6 +26,7 @@ export const getKey = rule({
  */
 export const putKey = rule({
   name: 'put',
+  since: 'always',
   args: is.tuple(is.key, is.duration),
   run(view, [key, ttlMs], blobs): null {
     applyChanges(view, { puts: [key], ttlMs: ttlMs || undefined }, blobs, false);
@@ -35,6 +37,7 @@ export const putKey = rule({
 /** Applies changes if the conditions hold, and returns whether they did. */
 export const write = rule({
   name: 'write',
+  since: 'always',
   args: is.object({
     changes: changesShape,
     holding: is.optional(fenceShape),
@@ -75,6 +78,7 @@ export const write = rule({
 /** Deletes from `key` up to but excluding `end`. A single zero byte means no end. */
 export const deleteRange = rule({
   name: 'delete-range',
+  since: 'always',
   args: is.object({ key: is.key, end: is.key, holding: is.optional(fenceShape) }),
   run(view, { key, end, holding }): null {
     view.authorize('write', key, end);

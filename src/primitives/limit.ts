@@ -37,6 +37,7 @@ const limitKey = is.keyUnder(limitPrefix);
 
 export const takeLimit = rule({
   name: 'limit',
+  since: 'always',
   args: is.tuple(limitKey, is.finite, is.duration, is.finite),
   run(view, args): readonly [allowed: boolean, used: number, leftMs: number] {
     // An array pattern would compile to an iterator, which is slow until V8 has fully optimized it.
@@ -45,7 +46,7 @@ export const takeLimit = rule({
     const record = view.record(key);
     const { nowMs } = view;
     const call = { points, perMs, nowMs };
-    const byEnd = view.has('release-0.4');
+    const byEnd = view.has('limit-windows-by-end');
     if (byEnd && view.native && fitsOnlyWindow(record, call, cost)) {
       view.authorize('write', key);
       view.requireSpace();
@@ -120,7 +121,7 @@ export const skewMs = 60_000;
  */
 export const takeQuota = rule({
   name: 'limit-until',
-  since: 'release-0.5',
+  since: 'quotas',
   args: is.tuple(limitKey, is.finite, is.integer, is.duration, is.finite),
   run(view, [key, points, resetAtMs, leftMs, cost]): readonly [allowed: boolean, used: number] {
     view.authorize('read', key);
@@ -148,11 +149,12 @@ export const takeQuota = rule({
 
 export const resetLimit = rule({
   name: 'limit-reset',
+  since: 'always',
   args: limitKey,
   run(view, key): null {
     view.authorize('write', key);
     removeWindows(view, key);
-    if (view.has('release-0.5') && view.record(quotaKey(key)) !== undefined)
+    if (view.has('quotas') && view.record(quotaKey(key)) !== undefined)
       removeWindows(view, quotaKey(key));
     return null;
   },

@@ -13,6 +13,7 @@ import { native, rule, type View } from './view.ts';
 /** Joins the queue of a lock. Responds with true if the lock is known to be granted already. */
 export const acquireLock = rule({
   name: 'lock',
+  since: 'always',
   args: is.tuple(is.key, is.byteString, is.lease, is.between(0, 10_000)),
   run(view, [key, instance, lease]): boolean {
     rejectRecordKey(key);
@@ -33,6 +34,7 @@ export const acquireLock = rule({
 /** Hands the lock to the next waiter. Returns false if the key was already gone. */
 export const releaseLock = rule({
   name: 'unlock',
+  since: 'always',
   args: is.tuple(is.key, is.count),
   isEssential: () => true,
   run(view, [key, token]): boolean {
@@ -50,6 +52,7 @@ export const releaseLock = rule({
  */
 export const openSession = rule({
   name: 'session',
+  since: 'always',
   args: is.object({ lease: is.lease, ttlSeconds: is.between(2, is.durationMsMax / 1000) }),
   isEssential: () => true,
   run(view, { lease, ttlSeconds }): null {

@@ -67,8 +67,9 @@ export type TopicMessage = is.Infer<typeof messageShape>;
 /** Appends a message and returns its offset. */
 export const publish = rule({
   name: 'publish',
+  since: 'always',
   args: messageShape,
-  needs: ({ removeAfterMs }) => (removeAfterMs === undefined ? undefined : 'release-0.4'),
+  needs: ({ removeAfterMs }) => (removeAfterMs === undefined ? undefined : 'topic-removal'),
   run(given, message, blobs): number {
     const view = open(given, 'write', message.topic);
     requireBlobs(blobs, 1);
@@ -103,6 +104,7 @@ export function appendMessage(
 /** The latest offset. It is a command so that it is ordered before the caller's later messages. */
 export const lastOffset = rule({
   name: 'topic-offset',
+  since: 'always',
   args: is.name,
   // Retried later, it would miss a message.
   isEssential: () => true,
@@ -113,6 +115,7 @@ export const lastOffset = rule({
 /** Attaches the messages that follow `after` and returns how many, or null if there are none. */
 export const readTopic = rule({
   name: 'topic-read',
+  since: 'always',
   query: true,
   args: is.object({ topic: is.name, after: is.count }),
   channel: ({ topic }) => stateKey(topic),
@@ -137,7 +140,7 @@ const waiting = new WeakSet<object>();
  */
 export const followTopic = rule({
   name: 'topic-follow',
-  since: 'release-0.4',
+  since: 'topic-removal',
   query: true,
   args: is.object({
     topic: is.name,
@@ -258,7 +261,7 @@ function trim(view: NativeView, topic: ByteString, state: TopicState): void {
     if (endsMs > nowMs && (retained === 1 || (retained <= count && state.bytes <= bytes))) {
       return timers.arm(state, Math.max(endsMs, nowMs + 1_000), timerKinds.topic, topic);
     }
-    state.trimmedMark = view.has('release-0.4') ? markOf(view, key) : undefined;
+    state.trimmedMark = view.has('topic-removal') ? markOf(view, key) : undefined;
     const { length } = records.body(key)!;
     view.charge(length);
     state.bytes -= length;

@@ -5,8 +5,8 @@
  * A rule validates first and changes afterwards: records are not rolled back when it throws.
  */
 
+import type { Behaviour } from '../base/behaviours.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { Release } from '../base/features.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import type { ByteString } from './byte-string.ts';
 import type { Downtime } from './downtime.ts';
@@ -28,10 +28,10 @@ interface CommonView {
   /** If false, `authorize` accepts everything, and callers need not build its arguments. */
   readonly checksAccess: boolean;
   /**
-   * Whether a release level is active for this command. Always true where nothing is logged: in
+   * Whether a behaviour is active for this command. Always true where nothing is logged: in
    * queries, and on plain etcd.
    */
-  has(release: Release): boolean;
+  has(behaviour: Behaviour): boolean;
   /** @throws QuorateError `access-denied` */
   authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
   /** @throws QuorateError `lease-not-found`, `access-denied` */
@@ -126,10 +126,10 @@ export interface Rule<Args, Result, Response = Result> {
   /** The operation's name in the log. Once released, its behaviour must never change. */
   readonly name: string;
   readonly args: Shape<Args>;
-  /** The release that introduced this name. */
-  readonly since?: Release;
-  /** The release that these arguments require, if older ones would reject them. */
-  needs?(args: Args): Release | undefined;
+  /** The behaviour that introduced this name. `always` is only for those of the first native store. */
+  readonly since: Behaviour | 'always';
+  /** The newest behaviour that these arguments require, if older releases would reject them. */
+  needs?(args: Args): Behaviour | undefined;
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
   /**
@@ -160,7 +160,6 @@ export function rule<Args, Result, Response = Result>(
 ): Rule<Args, Result, Response> {
   // Absent fields must not be inherited from a host's additions to `Object.prototype`.
   const absent = {
-    since: undefined,
     needs: undefined,
     query: undefined,
     isEssential: undefined,

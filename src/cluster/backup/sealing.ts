@@ -76,7 +76,7 @@ export async function prepareSeal(
 async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
   const { ports, member, records, record: own, deadlineMs } = init;
   assert(member.stopped.aborted, 'the record is sealed while its member may still serve');
-  const isUpgraded = member.knows('release-0.5') || undefined;
+  const isUpgraded = member.has('upgraded-record') || undefined;
   // An older store fails while its claim is provisional, and its clients must be able to read the
   // record. An older `openMember()` confirms its claim before it opens any group.
   const ended = windowedReleases

@@ -441,7 +441,7 @@ export class Manager implements MemberManager {
     const { member, bucket } = this;
     if (bucket === undefined) return { lacksBucket: true };
     const { flusher } = bucket;
-    if (member.leads || !member.knows('release-0.5') || flusher.hasIssued(request.ticket))
+    if (member.leads || !member.has('flushes') || flusher.hasIssued(request.ticket))
       return flusher.answer(request.ticket);
     if (member.leader === NO_MEMBER || isForwarded)
       throw noLeaderError(SYSTEM_GROUP, member.leader);
@@ -472,9 +472,9 @@ export class Manager implements MemberManager {
     }
     if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
     // A member that is still joining may only be behind, and must not admit others on that basis.
-    if (request.type === 'apply' && !member.knows('release-0.4'))
+    if (request.type === 'apply' && !member.has('assigned-voters'))
       await member.confirmQuorum(forwardMsMax);
-    if (!member.knows('release-0.4')) return this.#unmanagedVerdict(request);
+    if (!member.has('assigned-voters')) return this.#unmanagedVerdict(request);
     try {
       return await member.call(leader, { ...request, isForwarded: true }, forwardMsMax);
     } catch (error) {

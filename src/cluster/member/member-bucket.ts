@@ -228,7 +228,7 @@ export class MemberBucket {
     const found = this.#latestKey;
     const { keys } = settings;
     if (this.keyIds === undefined) return undefined;
-    const polls = view !== undefined && member.knows('release-0.4');
+    const polls = view !== undefined && member.has('assigned-voters');
     if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view);
     if (found === '') return [];
     return found ? [found, ...keys] : keys;

@@ -2,6 +2,7 @@
  * The one interface through which this folder observes and steers a member. Apart from its two helpers,
  * own-state.ts and leader-search.ts, nothing else here touches the engine.
  */
+import { type Behaviour, releaseOf } from '../../base/behaviours.ts';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hasRelease, type Release } from '../../base/features.ts';
@@ -122,6 +123,10 @@ export class MemberControl {
     return this.#member.nowMs();
   }
 
+  has(behaviour: Behaviour): boolean {
+    return this.knows(releaseOf(behaviour));
+  }
+
   knows(release: Release): boolean {
     return this.#engine.knows(release);
   }
@@ -232,7 +237,7 @@ export class MemberControl {
   logHashes(): boolean {
     const replicas = [...this.#engine.replicas()];
     const isLogged = ({ id, appliedIndex }: Replica) => this.#engine.hashes.log(id, appliedIndex);
-    if (!this.knows('release-0.7') || replicas.filter(isLogged).length === replicas.length)
+    if (!this.has('logged-hashes') || replicas.filter(isLogged).length === replicas.length)
       return true;
     this.#member.wake();
     return false;

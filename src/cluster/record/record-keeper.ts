@@ -212,7 +212,7 @@ export class RecordKeeper {
     const { stopped, clusterId, id: by } = member;
     const evicted = this.#partner;
     if (evicted !== undefined) {
-      const mayNameSole = member.knows('release-0.5');
+      const mayNameSole = member.has('upgraded-record');
       await this.update((found) => takenOver(found, clusterId, { by, evicted }, mayNameSole));
     }
     if (stopped.aborted) return;
@@ -243,7 +243,7 @@ export class RecordKeeper {
     const isOwn = ({ id }: { readonly id: MemberId }) => id === own.id;
     const isListed = record.members.find(isOwn)?.address === own.address;
     const kept = record.members.filter(({ id }) => !removed.includes(id));
-    const isUpgraded = member.knows('release-0.5') || record.isUpgraded;
+    const isUpgraded = member.has('upgraded-record') || record.isUpgraded;
     const isCurrent = kept.length === record.members.length && isUpgraded === record.isUpgraded;
     if (isListed && isCurrent) return undefined;
     if (removed.includes(own.id)) return undefined;

@@ -128,8 +128,7 @@ export async function lookForProbe(
   const own = await withTimeout(access.ports.clock, { timeoutMs: lookMsMax }, (signal) =>
     access.request(signal, (bucket, options) => bucket.get(probeKey(id), options)),
   ).then((object) => object !== undefined, failed);
-  if (own !== undefined || isForwarded || !member.knows('release-0.5'))
-    return { isSeen: own, last };
+  if (own !== undefined || isForwarded || !member.has('bucket-relay')) return { isSeen: own, last };
   const others = member.system.members.filter(
     (each) => each.id !== member.id && member.isUp(each.id),
   );

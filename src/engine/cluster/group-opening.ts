@@ -1,5 +1,6 @@
 /** Opens a group on this member: finds or creates it, loads its machine and starts the replica. */
 
+import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { NO_MEMBER, type Position } from '../../raft/entry.ts';
 import { Raft } from '../../raft/raft.ts';
@@ -135,7 +136,7 @@ export class GroupOpening {
     const { voters } = system.configuration;
     const isCanary = isStarting === true && !voters.includes(self);
     const addsGroup = isCanary && this.#parts.system.state.groups.length > 0;
-    if (!addsGroup || !peers.anyLacks(voters, 'release-0.7')) return undefined;
+    if (!addsGroup || !peers.anyLacks(voters, releaseOf('passive-groups'))) return undefined;
     const text = `cannot add group ${name} while members run Quorate 0.6 or earlier, which store only the groups that they open: upgrade Quorate in one deploy, and add the group in the next`;
     return new QuorateError('version-mismatch', text, { details: { group: name } });
   }

@@ -3,6 +3,7 @@
  * quarantined. They get no say in its hash checks, and should not lead it. Each member repeats its
  * list while that is not empty, so a list that has ended or is from an earlier process expires.
  */
+import { releaseOf } from '../../base/behaviours.ts';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -56,7 +57,7 @@ export class Abstentions {
     const payload = writer.finish();
     for (const peer of peers.connected()) {
       // A failed call needs no handling: the list is repeated, or expires.
-      if (peers.allKnow([peer], 'release-0.7'))
+      if (peers.allKnow([peer], releaseOf('passive-groups')))
         this.#context.call(peer, callKinds.abstain, payload, () => {});
     }
   }

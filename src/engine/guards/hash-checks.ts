@@ -15,9 +15,9 @@
  * An inconclusive check (a member offline, a leader change) is covered by the next. Idle groups do
  * not change and are not checked.
  */
+import { hasBehaviour, releaseOf } from '../../base/behaviours.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import { hasRelease } from '../../base/features.ts';
 import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { callKinds, encodeForward } from '../call-kinds.ts';
 import type { SystemMachine } from '../cluster/system-machine.ts';
@@ -145,7 +145,7 @@ export class HashChecks {
   }
 
   get #mayLog(): boolean {
-    return hasRelease(this.#context.system.state.features, 'release-0.7');
+    return hasBehaviour(this.#context.system.state.features, 'logged-hashes');
   }
 
   #needsLogging({ replica, loggedUpTo }: Checked): boolean {
@@ -235,7 +235,7 @@ export class HashChecks {
     // No leader is known while old entries are replayed at startup. One that catches up passes many checks.
     if (leader === NO_MEMBER || (group.reportsInFlight >= 2 * checksMax && !isOwnCheck)) return;
     group.reportsInFlight++;
-    const isOlder = !peers.allKnow([leader], 'release-0.7');
+    const isOlder = !peers.allKnow([leader], releaseOf('logged-hashes'));
     const payload = encodeReport({
       group: id,
       index,

@@ -4,8 +4,8 @@
  * would wait for it.
  */
 
+import { hasBehaviour } from '../../base/behaviours.ts';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
-import { hasRelease } from '../../base/features.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
@@ -71,7 +71,8 @@ export class SharedRetention {
     const group = replica.id;
     const index = Math.min(this.#snapshotsFrom(group), this.#catchingUp.lowestIndex(replica));
     // Released members do not know this call, and none of them has the feature.
-    if (index === Infinity || !hasRelease(context.system.state.features, 'release-0.4')) return;
+    if (index === Infinity || !hasBehaviour(context.system.state.features, 'shared-log-retention'))
+      return;
     const payload = new ByteWriter(20).number(group).number(index).finish();
     for (const member of replica.configuration.voters) {
       if (member === context.self || !context.peers.isUp(member)) continue;

@@ -1,4 +1,5 @@
 /** Runs the channel hub while this member leads, and otherwise forwards its requests. */
+import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Leadership } from '../../member/groups/leadership.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
@@ -75,7 +76,7 @@ export class ChannelRouter {
   /** Channels store nothing, so they need not wait until the release is active. */
   #hasOlderMembers(): boolean {
     const { member } = this.#init;
-    if (member.isClosing || member.engine.knows('release-0.6')) return false;
-    return member.engine.peers.anyLacks(member.engine.cluster.participants, 'release-0.6');
+    if (member.isClosing || member.engine.has('channels')) return false;
+    return member.engine.peers.anyLacks(member.engine.cluster.participants, releaseOf('channels'));
   }
 }

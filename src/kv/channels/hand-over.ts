@@ -5,6 +5,7 @@
  * one serves nothing until it has them all, or has given up. So no message is accepted without the sessions
  * that it is for. If a term lies in between or anything fails, the sessions end, and their stores report gaps.
  */
+import { releaseOf } from '../../base/behaviours.ts';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -106,8 +107,8 @@ export class HandOver {
     if (member.isClosing) return false;
     const { engine } = member;
     return (
-      engine.knows('release-0.7') ||
-      !engine.peers.anyLacks(engine.cluster.participants, 'release-0.7')
+      engine.has('channel-hand-over') ||
+      !engine.peers.anyLacks(engine.cluster.participants, releaseOf('channel-hand-over'))
     );
   }
 

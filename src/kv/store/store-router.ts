@@ -190,7 +190,7 @@ export class StoreRouter {
         !member.isClosing &&
         // Just after a start, features may be unknown, but a saved clock offset proves this one
         // active.
-        (member.engine.knows('release-0.4') || anchor.nowMs !== undefined) &&
+        (member.engine.has('downtime') || anchor.nowMs !== undefined) &&
         machine.isComplete &&
         machine.store.format !== undefined,
       nowMs: () => this.#service.nowMs,
@@ -256,7 +256,7 @@ export class StoreRouter {
       const isStatusRequest =
         request[0] === messageKinds.status || request[0] === messageKinds.finalize;
       // A leader of release 0.2 does not know the call.
-      if (code === 'malformed-message' && isStatusRequest && !member.engine.knows('release-0.3')) {
+      if (code === 'malformed-message' && isStatusRequest && !member.engine.has('store-commands')) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
       // The leader has no handler for the request. Its service may still be starting.

@@ -3,6 +3,7 @@
  * and, on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
  */
 
+import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { featuresOf, type Release } from '../../base/features.ts';
 import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
@@ -246,7 +247,7 @@ export class StoreService {
   async #status(action: 'activate' | 'finalize', options: CallOptions): Promise<Uint8Array> {
     const host = this.#host;
     const { store, rules } = host.machine;
-    const isSupported = (): boolean => host.supports('release-0.3');
+    const isSupported = (): boolean => host.supports(releaseOf('store-commands'));
     await host.readIndex(options);
     this.#checkReadable();
     rules.checkUser(options.caller);
@@ -281,7 +282,7 @@ export class StoreService {
   get #expectsFeatures(): boolean {
     const host = this.#host;
     const isStarting = host.clock.monotonicMs() - this.#startedMs < featureWait.afterStartMs;
-    return isStarting && !host.isRuledOut('release-0.3');
+    return isStarting && !host.isRuledOut(releaseOf('store-commands'));
   }
 
   #propose(action: StoreCommand['action'], options: CallOptions, batch: Uint8Array = noBatch) {

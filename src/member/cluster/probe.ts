@@ -1,4 +1,5 @@
 /** Checks that another member responds now. An open connection doesn't prove that: it may be paused. */
+import { releaseOf } from '../../base/behaviours.ts';
 import { parseJson } from '../../base/json.ts';
 import { callKinds, encodeGroupCall } from '../../engine/call-kinds.ts';
 import type { Engine } from '../../engine/engine.ts';
@@ -21,7 +22,7 @@ export function probeMember(
   timeoutMs: number,
 ): Promise<readonly string[] | undefined> {
   const { peers } = host.engine;
-  const reportsFaults = peers.allKnow([member], 'release-0.4');
+  const reportsFaults = peers.allKnow([member], releaseOf('member-checks'));
   const request = reportsFaults
     ? { kind: callKinds.faults, payload: emptyBytes }
     : { kind: callKinds.term, payload: encodeGroupCall(SYSTEM_GROUP) };

@@ -40,7 +40,7 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
   };
   const host = {
     id: 1,
-    engine: { knows: () => knows, replica: () => ({}) },
+    engine: { has: () => knows, replica: () => ({}) },
     logger: { warn: (_facts: object, text: string) => void warnings.push(text) } as Logger,
     after(delayMs: number, callback: () => void) {
       delays.push(delayMs);

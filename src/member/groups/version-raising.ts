@@ -22,7 +22,7 @@ import type { ProposeOptions } from './group.ts';
 /** What this needs of the member. */
 export interface RaisingHost {
   readonly id: number;
-  readonly engine: Pick<Engine, 'knows' | 'replica'> & { readonly holdsRequests?: boolean };
+  readonly engine: Pick<Engine, 'has' | 'replica'> & { readonly holdsRequests?: boolean };
   readonly logger: Logger;
   after(delayMs: number, callback: () => void): Cancel;
 }
@@ -80,7 +80,7 @@ export class VersionRaising {
     const common = this.#versionOfAll();
     if (common <= active) return;
     const target = nextTarget(machine.definition, active, common);
-    const keepsPlain = target.keepsPlain && engine.knows('release-0.2');
+    const keepsPlain = target.keepsPlain && engine.has('plain-values-kept');
     // Release 0.1 would reset the non-collection fields, so wait until no member runs that release.
     const { state } = machine.state.definition;
     const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');

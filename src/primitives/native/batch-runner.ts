@@ -97,7 +97,7 @@ export class BatchRunner {
 
   #apply(batch: Uint8Array): AppliedBatch | undefined {
     const view = this.#view;
-    const isGuarded = view.has('release-0.4');
+    const isGuarded = view.has('guarded-batches');
     const shape: typeof commandsShape = isGuarded ? commandsShape : unpipelinedShape;
     const { header, blobs } = decodeMessage(batch, shape);
     const { client, sequence, sinceMs, calls, unacknowledged } = header;
@@ -197,7 +197,7 @@ export class BatchRunner {
   #bounded(rejected: { error: WireError }): WireError {
     const { code, message, details = {} } = rejected.error;
     this.#messagesLength += message.length;
-    const clips = this.#view.has('release-0.4') || this.#messagesLength > unclippedMessagesMax;
+    const clips = this.#view.has('bounded-texts') || this.#messagesLength > unclippedMessagesMax;
     if (clips && message.length > messageLengthMax)
       rejected.error = wireError({ code, message, details });
     const { error } = rejected;

@@ -1,7 +1,8 @@
 /** The transactional view over the state machine's keys and records. One instance serves all calls. */
 
+import { type Behaviour, hasBehaviour } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { type Features, hasRelease, noFeatures, type Release } from '../../base/features.ts';
+import { type Features, noFeatures } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { Access } from '../../mvcc/auth-access.ts';
 import type { AuthIdentity, AuthRules } from '../../mvcc/auth-rules.ts';
@@ -92,7 +93,7 @@ export class MachineView implements NativeView {
   }
 
   get isOverBudget(): boolean {
-    return this.budget.isSpent && this.has('release-0.4');
+    return this.budget.isSpent && this.has('work-budget');
   }
 
   get user(): string {
@@ -103,8 +104,8 @@ export class MachineView implements NativeView {
     this.budget.charge(bytes);
   }
 
-  has(release: Release): boolean {
-    return hasRelease(this.features, release);
+  has(behaviour: Behaviour): boolean {
+    return hasBehaviour(this.features, behaviour);
   }
 
   authorize(access: 'read' | 'write', key: ByteString, end: ByteString = ''): void {

@@ -23,7 +23,7 @@ const legacyPolicy = { attempts: Number.MAX_SAFE_INTEGER, retryMs: 0, visibility
 
 /** Converts the keys from `cursor` on. Returns the next cursor, or undefined when nothing is left. */
 export function migrate(view: NativeView, cursor: ByteString): ByteString | undefined {
-  const keysMax = view.has('release-0.4') ? keysPerShortStep : keysAtOnce;
+  const keysMax = view.has('work-budget') ? keysPerShortStep : keysAtOnce;
   for (const prefix of recordPrefixes) {
     const keys = view.keys(cursor > prefix ? cursor : prefix, endOf(prefix), keysMax);
     const claims = new Map<ByteString, Map<string, KeyValue>>();
@@ -55,7 +55,7 @@ function migrateLimit(view: NativeView, key: ByteString, stored: KeyValue): void
       perMs: Number.isSafeInteger(perMs) ? perMs : undefined,
     }),
   );
-  saveWindows(view, key, view.has('release-0.4') ? windows.slice(0, windowsMax) : windows);
+  saveWindows(view, key, view.has('guarded-batches') ? windows.slice(0, windowsMax) : windows);
 }
 
 /** Worker keys sort after items, so they still exist when their item is converted. */
@@ -73,7 +73,7 @@ function migrateQueueKey(
   const old = parseItem(stored);
   const layout = RecordLayout.of(view, queue);
   // Anyone who could write the key could also store an invalid id, which no call could refer to.
-  let id = isName(old.id) || !view.has('release-0.4') ? old.id : place;
+  let id = isName(old.id) || !view.has('checked-item-ids') ? old.id : place;
   // A key that an operator copied by hand becomes a separate item.
   while (layout.find(id) !== undefined) id += '+';
   const delayMs = Math.min(Math.ceil(dueMsOf(place)) - view.nowMs, durationMsMax);

@@ -16,7 +16,7 @@ const overdraftBytesMax = 32 * 2 ** 20;
 const overheadBytes = 1_024;
 
 const keyOf = (view: MachineView): ByteString => `#overdraft/${fromText(view.user)}`;
-const isLimited = (view: MachineView): boolean => !view.isRoot && view.has('release-0.4');
+const isLimited = (view: MachineView): boolean => !view.isRoot && view.has('bounded-overdraft');
 
 /** Call it before a new batch runs. @throws QuorateError `no-space` */
 export function checkOverdraft(view: MachineView): void {

@@ -3,8 +3,9 @@
  * cluster feature.
  */
 
+import { hasBehaviour } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
+import { allFeatures, type Features } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';
 import { addToCounter, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
@@ -138,14 +139,14 @@ export function ruleFor(call: WireCall, query: boolean, features: Features = all
   const { 0: name, 1: args } = call;
   const rule = rulesByName.get(name);
   const isActive =
-    rule !== undefined && (rule.since === undefined || hasRelease(features, rule.since));
+    rule !== undefined && (rule.since === 'always' || hasBehaviour(features, rule.since));
   if (!isActive || (rule.query === true) !== query) {
     const text = `this member has no store operation "${name.slice(0, 64)}": upgrade the members`;
     throw new QuorateError('unknown-command', text);
   }
   if (rule.args(args)) {
     const needed = rule.needs?.(args);
-    if (needed === undefined || hasRelease(features, needed)) return rule;
+    if (needed === undefined || hasBehaviour(features, needed)) return rule;
   }
   throw new QuorateError(
     'malformed-message',

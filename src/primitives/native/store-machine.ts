@@ -334,7 +334,7 @@ export class StoreMachine {
     const view = this.#view;
     let left = timersAtOnce;
     let changesMax = Number.POSITIVE_INFINITY;
-    if (view.has('release-0.4')) {
+    if (view.has('work-budget')) {
       left = Math.min(
         left,
         shortStep.timers + Math.floor(batchBytes / shortStep.batchBytesPerTimer),
@@ -381,7 +381,7 @@ export class StoreMachine {
    * operation, in an entry that may come from release 0.3, which continued after such bugs.
    */
   #tolerate(error: unknown): void {
-    if (this.#view.has('release-0.4') || !isRuleBug(error)) throw error;
+    if (this.#view.has('guarded-batches') || !isRuleBug(error)) throw error;
     this.#report(error);
   }
 }

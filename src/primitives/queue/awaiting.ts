@@ -21,7 +21,7 @@ const bounded = <Value>(shape: is.Shape<Value>): is.Shape<readonly Value[]> => {
  */
 export const awaitItems = rule({
   name: 'await',
-  since: 'release-0.4',
+  since: 'result-tickets',
   args: is.object({ queue: is.name, ids: bounded(is.name) }),
   // Retried later, it would miss a result.
   isEssential: () => true,
@@ -45,7 +45,7 @@ export const awaitItems = rule({
 
 export const stopAwaiting = rule({
   name: 'unawait',
-  since: 'release-0.4',
+  since: 'result-tickets',
   args: is.object({ queue: is.name, tickets: bounded(is.count) }),
   isEssential: () => true,
   run(view, { queue, tickets }): null {

@@ -42,7 +42,7 @@ import { requireClaim } from './work.ts';
 import { openStep } from './workflow-steps.ts';
 
 const feature = 'workflows';
-const since = 'release-0.5';
+const since = 'branches';
 /** Each can cost a page of the journal, and the cancellation of a child. */
 export const losersPerCall = 64;
 export const failedBranchesSizeMax = 384 * 1024;
@@ -191,7 +191,7 @@ export const markReruns = rule({
         is.list(is.text)(paths) && paths.join().length <= failedBranchesSizeMax,
     ),
   }),
-  needs: ({ branches }) => branches && 'release-0.6',
+  needs: ({ branches }) => branches && 'failed-branches',
   isEssential: () => true,
   run(view, { queue, claim, orders, deadlines, rewinds, branches }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -217,7 +217,7 @@ function sizeOfList({ path, digests, slots = [] }: MapList): number {
 /** Stores which item each branch of a map has. See `step-keys.ts`. */
 export const recordMapList = rule({
   name: 'map-list',
-  since: 'release-0.7',
+  since: 'step-keys',
   args: is.object({
     queue: is.name,
     claim: claimRefShape,

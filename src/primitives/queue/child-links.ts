@@ -32,7 +32,7 @@ interface Unnotified {
 }
 
 /** The most parents per child. It is bounded because the child's record lists them. */
-export const parentsMax = (view: View): number => (view.has('release-0.5') ? 10_000 : 16);
+export const parentsMax = (view: View): number => (view.has('many-parents') ? 10_000 : 16);
 /** So many parents are always notified at once, and checked whenever another one joins. */
 const fewParents = 16;
 /** Deeper descendants are cancelled by timers, which bounds the stack. */

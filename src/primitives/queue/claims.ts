@@ -122,7 +122,7 @@ interface WorkerSession {
 const workerKey = (lease: string): ByteString => `#worker/${lease}`;
 
 export function noteWorker(view: NativeView, lease: string, queue: ByteString): void {
-  if (!view.checksAccess || !view.has('release-0.4')) return;
+  if (!view.checksAccess || !view.has('worker-session-owners')) return;
   if (view.records.get(workerKey(lease)) === undefined)
     view.records.set<WorkerSession>(workerKey(lease), { user: view.user, queue });
 }

@@ -115,10 +115,10 @@ export function deliverEvent(
     journal.sent ??= [];
     journal.sent.push(isKept ? [name, key, true] : [name, key]);
     // A run keeps many keys, which must not make each of its steps count as a large command.
-    if (view.has('release-0.5'))
+    if (view.has('long-journals'))
       item.pagedBytes = (item.pagedBytes ?? 0) + name.length + key.length;
   }
-  const arrival = view.has('release-0.5') && layout.view.records.increment('#tokens');
+  const arrival = view.has('branches') && layout.view.records.increment('#tokens');
   const stored: StoredEvent = { name, value, key, ...(arrival !== false && { arrival }) };
   if (isKept) stored.kept = { origin: newIncarnation(view.nowMs, Number(arrival)), successors: 0 };
   if (!offerEvent(layout, item, journal, stored)) journal.events.push(stored);

@@ -29,7 +29,8 @@ export function finishItem(
       addNotice(layout.sibling(notices), item, body);
   }
   // Its successor waits on, until the item has run or is discarded.
-  const awaitsCode = state === 'failed' && view.has('release-0.7') && hasFailedByWaiting(item);
+  const awaitsCode =
+    state === 'failed' && view.has('waiting-for-newer-code') && hasFailedByWaiting(item);
   const successor = awaitsCode ? undefined : takeSuccessor(view, name, item);
   // A successor is cancelled with the item, so its `result()` waiters move to the item.
   if (successor !== undefined && state === 'cancelled')

@@ -42,7 +42,7 @@ const hookFields = {
  */
 export const subscribeHook = rule({
   name: 'queue-hook',
-  since: 'release-0.4',
+  since: 'hooks',
   args: is.object(hookFields),
   // Retried later, it would miss an item.
   isEssential: () => true,
@@ -81,7 +81,7 @@ export const subscribeHook = rule({
  */
 export const trimNotices = rule({
   name: 'queue-hook-trim',
-  since: 'release-0.5',
+  since: 'trimmed-hook-calls',
   args: is.object({
     ...hookFields,
     calls: is.oneOf(['delayed', 'waiting']),
@@ -116,7 +116,7 @@ export function onNoticesTimer(view: NativeView, name: ByteString): void {
     const notice = notices.get('waiting', idOfEntry(entry));
     assert(notice !== undefined, 'each waiting hook call has a record');
     // An older worker has the hook, so the call waits for newer code, and its time starts again.
-    if (notice.isSetAside && view.has('release-0.7')) notices.wake(notice);
+    if (notice.isSetAside && view.has('versioned-hooks')) notices.wake(notice);
     else notices.remove(notice);
   }
   const { waiting, delayed, running } = notices.state.counts;

@@ -108,7 +108,7 @@ export function giveBackUnseen(items: Items, item: RecordItem): void {
 
 /** Removes the kept events, for the id's next run. Undefined if there is nothing to pass on. */
 export function takeInbox(items: Items, item: RecordItem): Inbox | undefined {
-  if (!items.view.has('release-0.7')) return undefined;
+  if (!items.view.has('kept-events')) return undefined;
   const events = keptEventsOf(items, item);
   const sent = journalOf(items, item)?.sent?.filter(([, , isKept]) => isKept) ?? [];
   if (events.length + sent.length === 0) return undefined;

@@ -45,6 +45,7 @@ const loadedBytesMax = 2 * 2 ** 20;
 
 export const queueStats = rule({
   name: 'queue-stats',
+  since: 'always',
   query: true,
   args: is.name,
   run(view, queue): Stats {
@@ -62,6 +63,7 @@ export const queueStats = rule({
 /** The next queues that the caller may read. An empty list ends the listing. */
 export const listQueues = rule({
   name: 'queues',
+  since: 'always',
   query: true,
   args: is.object({ after: is.optional(is.name) }),
   run(view, { after }): readonly ByteString[] {
@@ -81,6 +83,7 @@ export const listQueues = rule({
 
 export const getItem = rule({
   name: 'item',
+  since: 'always',
   query: true,
   args: is.object({ queue: is.name, id: is.name }),
   run(view, { queue, id }): Described | null {
@@ -92,6 +95,7 @@ export const getItem = rule({
 
 export const listItems = rule({
   name: 'items',
+  since: 'always',
   query: true,
   args: is.object({
     queue: is.name,
@@ -133,6 +137,7 @@ export interface Outcome extends Omit<SavedOutcome, 'state'> {
  */
 export const itemOutcomes = rule({
   name: 'outcomes',
+  since: 'always',
   query: true,
   args: is.object({
     queue: is.name,
@@ -140,7 +145,7 @@ export const itemOutcomes = rule({
     /** For each id, the ticket that `awaitItems` returned for it, or 0. */
     tickets: is.optional(is.list(is.count)),
   }),
-  needs: ({ tickets }) => (tickets === undefined ? undefined : 'release-0.4'),
+  needs: ({ tickets }) => (tickets === undefined ? undefined : 'result-tickets'),
   run(view, { queue, ids, tickets }): { outcomes: Outcome[]; finished: number | null } {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     const outcomes: Outcome[] = [];
@@ -179,6 +184,7 @@ export const itemOutcomes = rule({
  */
 export const whenFinished = rule({
   name: 'queue-finished',
+  since: 'always',
   query: true,
   args: is.object({ queue: is.name, known: is.count, onlyCancelled: is.optional(is.flag) }),
   channel: ({ queue, onlyCancelled }) => `${onlyCancelled ? 'cancelled' : 'finished'}/${queue}`,
@@ -192,6 +198,7 @@ export const whenFinished = rule({
 /** Whether a claim is still valid and, if not, whether its item was cancelled. */
 export const claimStatus = rule({
   name: 'claim-status',
+  since: 'always',
   query: true,
   args: is.object({ queue: is.name, claim: claimRefShape }),
   isEssential: () => true,

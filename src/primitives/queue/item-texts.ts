@@ -16,7 +16,7 @@ const instanceLengthMax = 1_024;
  * Rejects long JSON, since clipping would make it invalid. @throws QuorateError `request-too-large`
  */
 export function checkLength(view: View, json: string | undefined, lengthMax: number): void {
-  if (json === undefined || json.length <= lengthMax || !view.has('release-0.4')) return;
+  if (json === undefined || json.length <= lengthMax || !view.has('bounded-texts')) return;
   const text = `the value has ${json.length} characters of JSON, and the limit is ${lengthMax}: store large data under a key`;
   throw new QuorateError('request-too-large', text);
 }

@@ -29,7 +29,7 @@ export interface JournalPart extends Recorded {
 /** Steps can change between the parts. The `ended` and `version` of the first say how far all are read. */
 export const readJournal = rule({
   name: 'journal',
-  since: 'release-0.5',
+  since: 'branches',
   query: true,
   args: is.object({
     queue: is.name,
@@ -42,7 +42,7 @@ export const readJournal = rule({
     /** The worker knows `keys` and `formerId`. */
     readsKeys: is.optional(is.flag),
   }),
-  needs: ({ readsKeys }) => (readsKeys === undefined ? undefined : 'release-0.7'),
+  needs: ({ readsKeys }) => (readsKeys === undefined ? undefined : 'step-keys'),
   // Only the worker that resumes a run passes its claim's token.
   isEssential: (args) => Object.hasOwn(args, 'token'),
   run(view, { queue, id, token, known, page: first, readsKeys }): JournalPart {

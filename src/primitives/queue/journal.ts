@@ -31,7 +31,7 @@ export type { Step, StepRef } from './step-record.ts';
 
 /** How many steps, and how many characters of JSON, one item may record. */
 export function journalLimits(cluster: Pick<View, 'has'>): { steps: number; size: number } {
-  return cluster.has('release-0.5') ? limits : releasedLimits;
+  return cluster.has('long-journals') ? limits : releasedLimits;
 }
 export const journalSizeMax = 32 * 2 ** 20;
 const limits = { steps: 10_000, size: journalSizeMax };
@@ -273,12 +273,13 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   const key = journalKey(items.name, item.id);
   // The journal can be missing: release 0.3 could store two items with one id, and deleted their
   // shared journal along with the first.
-  const isLost = item.hasSteps && records.get(key) === undefined && items.view.has('release-0.4');
+  const isLost =
+    item.hasSteps && records.get(key) === undefined && items.view.has('checked-item-ids');
   if (!item.hasSteps || isLost)
     records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
   item.hasSteps = true;
   if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
-  else if (addedSize > 0 && items.view.has('release-0.4')) {
+  else if (addedSize > 0 && items.view.has('item-weights')) {
     // A failed item's size is part of its queue's total. Release 0.3 changed neither.
     item.bytes += addedSize;
     if (!item.isSpared)
@@ -288,7 +289,7 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   const journal = records.edit<Journal>(key, addedSize);
   journal.size += addedSize;
   // Charge for the scan: release 0.4 keeps all pending steps in the head.
-  if (journal.steps.length > pageSteps && items.view.has('release-0.4'))
+  if (journal.steps.length > pageSteps && items.view.has('work-budget'))
     items.view.charge(journal.steps.length * scannedStepBytes);
   endDueSteps(items, item, journal, nowMs);
   return journal;
@@ -358,8 +359,8 @@ export function pageOut(items: Items, item: RecordItem, journal: Journal): void 
   const { steps } = journal;
   const isSmall =
     steps.length < pageSteps && (journal.size < pageSize || steps.reduce(addSize, 0) < pageSize);
-  if (isSmall || !view.has('release-0.4')) return;
-  if (view.has('release-0.5')) return pageOutAll(items, item, journal);
+  if (isSmall || !view.has('paged-journals')) return;
+  if (view.has('long-journals')) return pageOutAll(items, item, journal);
   let page: Step[] = [];
   let size = 0;
   const paged = new Set<Step>();

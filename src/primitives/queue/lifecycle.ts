@@ -4,7 +4,7 @@
  * stored.
  */
 
-import type { Release } from '../../base/features.ts';
+import type { Behaviour } from '../../base/behaviours.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError } from './item-texts.ts';
@@ -36,8 +36,8 @@ export const policyShape = is.object({
 });
 export type RetryPolicy = is.Infer<typeof policyShape>;
 
-export function featureOfPolicy({ version, crashes, backoff }: RetryPolicy): Release | undefined {
-  return (version ?? crashes ?? backoff) === undefined ? undefined : 'release-0.6';
+export function featureOfPolicy({ version, crashes, backoff }: RetryPolicy): Behaviour | undefined {
+  return (version ?? crashes ?? backoff) === undefined ? undefined : 'retry-policies';
 }
 
 export interface Item extends Traits {

@@ -14,7 +14,7 @@ const lostAttemptsMax = 8;
 /** It can arrive before the session has expired, while the item waits, or once it runs again. */
 export const reportLostClaim = rule({
   name: 'claim-lost',
-  since: 'release-0.6',
+  since: 'lost-claim-reports',
   args: is.object({ queue: is.name, claim: claimRefShape }),
   isEssential: () => true,
   run(view, { queue, claim: { id, token } }): null {

@@ -20,8 +20,9 @@ const itemShape = is.object(itemFields);
 /** Changes the given settings and keeps the others. */
 export const configureQueue = rule({
   name: 'queue-configure',
+  since: 'always',
   args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
-  needs: ({ settings }) => (settings.versionTimeoutMs === undefined ? undefined : 'release-0.6'),
+  needs: ({ settings }) => (settings.versionTimeoutMs === undefined ? undefined : 'item-versions'),
   // Pushes that were already accepted depend on it.
   isEssential: () => true,
   run(view, { queue, settings, holding }): null {
@@ -36,14 +37,15 @@ export const configureQueue = rule({
 /** Gives a failed item all its attempts again. */
 export const retryItem = rule({
   name: 'retry',
+  since: 'always',
   args: is.object({
     ...itemFields,
     from: is.optional(is.text),
     keys: is.optional(is.oneOf(keyChoices)),
   }),
   needs({ from, keys }) {
-    if (keys !== undefined) return 'release-0.7';
-    return from === undefined ? undefined : 'release-0.4';
+    if (keys !== undefined) return 'step-keys';
+    return from === undefined ? undefined : 'rewinding-retries';
   },
   run(view, { queue, id, holding, from, keys }): boolean {
     if (from !== undefined) native(view, 'the retry option `from`');
@@ -51,9 +53,9 @@ export const retryItem = rule({
     checkFence(view, holding);
     const item = layout.failed(id);
     if (item === undefined) return false;
-    const rewinds = layout instanceof RecordLayout && view.has('release-0.4');
+    const rewinds = layout instanceof RecordLayout && view.has('rewinding-retries');
     if (rewinds) checkRewind(layout, item as RecordItem, from);
-    const mayNeedKeys = from !== undefined && keys === undefined && view.has('release-0.7');
+    const mayNeedKeys = from !== undefined && keys === undefined && view.has('step-keys');
     if (rewinds && mayNeedKeys) checkKeyChoice(layout, item as RecordItem, from);
     resetAttempts(item);
     layout.requeue(item, 0);
@@ -65,11 +67,12 @@ export const retryItem = rule({
 /** Deletes a finished item, which frees its id. */
 export const discardItem = rule({
   name: 'discard',
+  since: 'always',
   args: itemShape,
   run(view, { queue, id, holding }): boolean {
     const layout = openQueue(view, queue);
     checkFence(view, holding);
-    const freesAny = layout instanceof RecordLayout && view.has('release-0.4');
+    const freesAny = layout instanceof RecordLayout && view.has('purging');
     const item = layout.failed(id) ?? (freesAny ? layout.get('completed', id) : undefined);
     if (item !== undefined) layout.remove(item);
     return item !== undefined;
@@ -79,6 +82,7 @@ export const discardItem = rule({
 /** Cancels an unfinished item. Its claim ends with it, so a running handler cannot commit. */
 export const cancelItem = rule({
   name: 'cancel',
+  since: 'always',
   args: itemShape,
   run(view, { queue, id, holding }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'cancel()');
@@ -107,7 +111,7 @@ export interface Purged {
  */
 export const purgeItems = rule({
   name: 'purge',
-  since: 'release-0.4',
+  since: 'purging',
   args: is.object({
     queue: is.name,
     state: is.oneOf(purgeableStates),
@@ -121,7 +125,7 @@ export const purgeItems = rule({
     const hook = state === 'failed' ? state : 'cancelled';
     const trims =
       layout.view.isFull &&
-      view.has('release-0.5') &&
+      view.has('trimmed-hook-calls') &&
       state !== 'completed' &&
       layout.view.records.get(subscriptionKey(noticeQueueOf(queue, hook))) !== undefined;
     const more = trims ? ({ trim: hook } as const) : {};

@@ -92,7 +92,7 @@ export function deferralMs(waitedMs: number, deferred: number, jitter: number): 
 /** Puts a run back without using an attempt. Returns whether it has failed instead, with `error`. */
 export const deferRun = rule({
   name: 'run-defer',
-  since: 'release-0.6',
+  since: 'item-versions',
   args: is.object({ queue: is.name, claim: claimRefShape, error: is.text, jitter: is.finite }),
   isEssential: () => true,
   run(view, { queue: name, claim, error, jitter }): boolean {
@@ -118,7 +118,7 @@ export const deferRun = rule({
 /** The second long poll of an idle worker with a version: for the items that were set aside. */
 export const whenLaneReady = rule({
   name: 'queue-lane-ready',
-  since: 'release-0.6',
+  since: 'item-versions',
   query: true,
   args: is.object({ queue: is.name, version: versionShape }),
   channel: ({ queue }) => lanesChannel(queue),

@@ -72,14 +72,14 @@ export function addNotice(
     steps: steps?.map((step) => sorted({ ...step, by: step.by && storedInstance(step.by) })),
   };
   // Cancelling items must free space in a full store, also if no worker takes the hook's calls.
-  const isTrimmed = item.state === 'cancelled' && view.isFull && view.has('release-0.5');
+  const isTrimmed = item.state === 'cancelled' && view.isFull && view.has('trimmed-hook-calls');
   const notice = isTrimmed ? encodeTrimmed(sorted(copy)) : encodeRecord(sorted(copy), body);
   view.charge(notice.length);
   // Include the item's id, unless it is very long, because the notice's id appears in logs.
   const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
-  const own = view.has('release-0.6') ? incarnationOf(item.id, item) : undefined;
+  const own = view.has('incarnations') ? incarnationOf(item.id, item) : undefined;
   const incarnation = own && `${own}-${item.retries ?? 0}`;
-  const version = view.has('release-0.7') ? item.version : undefined;
+  const version = view.has('versioned-hooks') ? item.version : undefined;
   notices.insert(
     { id, trace: item.trace, incarnation, version },
     notice,

@@ -10,7 +10,7 @@ import { RecordLayout } from './record-layout.ts';
 /** Changing a queue reveals its content, so `write` needs both permissions. */
 export function authorizeQueue(view: View, access: 'read' | 'write', queue: ByteString): void {
   if (!view.checksAccess) return;
-  const prefix = `${queuePrefix}${view.has('release-0.4') ? ownerOf(queue) : queue}/`;
+  const prefix = `${queuePrefix}${view.has('hooks') ? ownerOf(queue) : queue}/`;
   const end = endOf(prefix);
   view.authorize('read', prefix, end);
   if (access === 'write') view.authorize('write', prefix, end);

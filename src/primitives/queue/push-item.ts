@@ -5,6 +5,7 @@ import { checkPush, featureOfPush, push, pushShape, rejectDuplicates } from './p
 /** A write of one push without conditions, in a form that is cheaper to parse. */
 export const pushItem = rule({
   name: 'push',
+  since: 'always',
   args: pushShape,
   needs: featureOfPush,
   run(view, item, blobs): null {

@@ -1,6 +1,6 @@
 /** Adds an item to a queue, as one of the changes of a write. */
+import type { Behaviour } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { Release } from '../../base/features.ts';
 import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
@@ -32,10 +32,10 @@ export const pushShape = is.object({
 });
 export type Push = is.Infer<typeof pushShape>;
 
-export function featureOfPush(item: Push): Release | undefined {
+export function featureOfPush(item: Push): Behaviour | undefined {
   const { ifExists, attemptsMax } = item;
-  if (ifExists === 'replace-finished' || traitsOf(item) !== undefined) return 'release-0.6';
-  return ifExists === undefined && attemptsMax === undefined ? undefined : 'release-0.4';
+  if (ifExists === 'replace-finished' || traitsOf(item) !== undefined) return 'item-traits';
+  return ifExists === undefined && attemptsMax === undefined ? undefined : 'push-options';
 }
 
 export function checkPush(view: View, item: Push): void {
@@ -80,12 +80,12 @@ export function push(view: View, item: Push, body: Uint8Array, pusher: Pusher = 
   if (!view.native) return new KeyLayout(view, item.queue).insert(item.id, body);
   const layout = RecordLayout.of(view, item.queue);
   // Check generated ids too: a faulty client could repeat one, which would corrupt the indexes.
-  const checksAll = item.chosen || view.has('release-0.4');
+  const checksAll = item.chosen || view.has('checked-item-ids');
   const known = checksAll ? layout.find(item.id) : layout.get('waiting', item.id);
   if (
     known === undefined &&
     item.chosen &&
-    view.has('release-0.4') &&
+    view.has('result-tickets') &&
     hasOwnRetention(layout.state)
   )
     dropUnclaimed(view, item.queue, item.id);
@@ -114,7 +114,7 @@ export function yieldToSuccessor(layout: QueueLayout, item: RecordItem): void {
 function replace(layout: RecordLayout, known: RecordItem, next: NextRun, pusher: Pusher): void {
   const { view, name } = layout;
   const isProtected =
-    pusher !== 'parent' && view.has('release-0.7') && awaitsCode(known, next.push);
+    pusher !== 'parent' && view.has('waiting-for-newer-code') && awaitsCode(known, next.push);
   if (isInProgress(known) || isProtected) {
     setSuccessor(view, name, known, next.push, next.body, next.delayMs);
     return layout.touch(known);
@@ -122,7 +122,7 @@ function replace(layout: RecordLayout, known: RecordItem, next: NextRun, pusher:
   // Callers and parents that wait for an item that will never finish get the result of its replacement.
   const isOver = isFinished(known.state);
   const successor =
-    isOver && !view.has('release-0.7') ? undefined : takeSuccessor(view, name, known);
+    isOver && !view.has('waiting-for-newer-code') ? undefined : takeSuccessor(view, name, known);
   const tickets = mergeTickets(view, name, isOver ? undefined : known, successor);
   const { parents } = known;
   if (parents !== undefined) known.parents = undefined;
@@ -146,6 +146,6 @@ function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
 }
 
 /** For the commands that are newer than every other option of a push. */
-export function featureOfTraits(pushes: readonly Push[] | undefined): Release | undefined {
-  return pushes?.some((each) => featureOfPush(each) === 'release-0.6') ? 'release-0.6' : undefined;
+export function featureOfTraits(pushes: readonly Push[] | undefined): Behaviour | undefined {
+  return pushes?.some((each) => featureOfPush(each) === 'item-traits') ? 'item-traits' : undefined;
 }

@@ -15,7 +15,7 @@ export function setTimer(
   const { timers, nowMs } = view;
   const subject = `${name}/${item.id}`;
   // With this feature, items due in the same millisecond wake in push order, not id order.
-  const isOrdered = view.has('release-0.4');
+  const isOrdered = view.has('due-order');
   if (item.timerMs !== undefined) {
     timers.delete(item.timerMs, timerKinds.item, subject);
     if (isOrdered)

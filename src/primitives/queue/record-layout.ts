@@ -203,7 +203,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const queue = this.#edit();
     const item = new PlainItem(push, ++queue.sequence, this.view.nowMs, body.length);
     if (delayMs > 0) item.state = 'delayed';
-    if ((push.chosen || item.generation) && this.view.has('release-0.6'))
+    if ((push.chosen || item.generation) && this.view.has('incarnations'))
       item.incarnation ??= newIncarnation(item.pushedMs, item.sequence);
     this.#tables.waiting.add(item, body, true);
     this.#tables.waiting.noteBacklog(item, queue.counts[item.state]);
@@ -252,7 +252,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   sizeOf(item: RecordItem): number {
-    return this.view.has('release-0.4') ? weightOf(item) : item.bytes;
+    return this.view.has('item-weights') ? weightOf(item) : item.bytes;
   }
 
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
@@ -268,7 +268,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Gives a waiting item to a worker. */
   assign(item: RecordItem, claim: Claim): void {
     this.move(item, 'running');
-    if (item.startedMs !== undefined && this.view.has('release-0.6'))
+    if (item.startedMs !== undefined && this.view.has('restart-times'))
       noteRestart(item, this.view.nowMs);
     item.startedMs = this.view.nowMs;
     item.claim = claim;
@@ -286,7 +286,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.touch(item);
     // An item without its own timer is covered by the queue's, so only record the time: that is
     // cheaper.
-    if (item.timerMs === undefined && this.view.has('release-0.4'))
+    if (item.timerMs === undefined && this.view.has('shared-claim-timers'))
       item.claim!.renewedMs = this.view.nowMs;
     else setTimer(this, item, item.claim!.policy.visibilityMs);
   }
@@ -316,7 +316,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** Makes an item due. It starts after those that were due before, except within its group. */
   wake(item: RecordItem): void {
-    const takesNewTurn = item.group === undefined && this.view.has('release-0.4');
+    const takesNewTurn = item.group === undefined && this.view.has('due-order');
     this.move(item, 'waiting', undefined, takesNewTurn);
   }
 
@@ -344,13 +344,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Deletes the finished item that an index entry stands for. */
   removeEntry(state: FinishedState, entry: string): void {
     const item = this.get(state, idOfEntry(entry));
-    if (!this.view.has('release-0.4') || (item?.state === state && entryOf(item) === entry))
+    if (!this.view.has('checked-item-ids') || (item?.state === state && entryOf(item) === entry))
       return this.remove(item!);
     // Release 0.3 let a push reuse a finished item's id, which left this entry behind.
     this.#index(state).delete(entry);
     // Before release 0.4, the caller has already marked the state as edited. A second edit
     // would count against the work budget, and old log entries would replay differently.
-    (this.view.has('release-0.4') ? this.#edit() : this.state).counts[state]--;
+    (this.view.has('checked-item-ids') ? this.#edit() : this.state).counts[state]--;
   }
 
   /** Deletes an entry of an unfinished state for which {@link RecordLayout.at} finds no item. */
@@ -377,7 +377,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     deleteStepKeys(this, item);
     deleteStarter(this, item);
     // Only an item that failed by waiting for newer code still has a successor.
-    const isAwaited = item.state === 'failed' && this.view.has('release-0.7');
+    const isAwaited = item.state === 'failed' && this.view.has('waiting-for-newer-code');
     const next = isAwaited ? takeSuccessor(this.view, this.name, item) : undefined;
     if (next) this.insert(next, next.body, delayOf(this.view, next)).tickets = next.tickets;
   }
@@ -387,7 +387,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { nowMs, isFull } = this.view;
     const queue = this.#edit();
     const from = this.#tables[item.state];
-    if (state === 'cancelled' && item.claim !== undefined && this.view.has('release-0.4')) {
+    if (state === 'cancelled' && item.claim !== undefined && this.view.has('cancel-notices')) {
       const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
       queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
     }
@@ -450,7 +450,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #enter(queue: QueueState, item: RecordItem, timeoutMs: number | undefined): void {
     const { state } = item;
     queue.counts[state]++;
-    if (item.crashes && state === 'waiting' && this.view.has('release-0.4')) item.isSuspect = true;
+    if (item.crashes && state === 'waiting' && this.view.has('crash-isolation'))
+      item.isSuspect = true;
     if (!isFresh(item)) this.#index(state, item.isSpared).add(entryOf(item));
     if (item.isSpared) countSpared(queue, item, 1);
     this.#order.count(queue, item, 1);

@@ -28,7 +28,7 @@ export interface Finished extends Items {
 
 /** Exempts a finished item from retention, if deleting it would lose work. Returns whether it did. */
 export function spareIfNeeded(items: Finished, item: RecordItem): boolean {
-  if (!items.view.has('release-0.7')) return false;
+  if (!items.view.has('spared-items')) return false;
   assert(isFinished(item.state) && !item.isSpared, 'an item is spared once, after it has finished');
   const mayHaveReadEvents = item.hasStarter || item.formerId !== undefined;
   const isNeeded =
@@ -56,7 +56,7 @@ export function retain(
   if (isDropped && items.get(state, item.id) === item) items.remove(item);
   applyRetention(items, queue, state);
   const isGone = isDropped || (queue.counts[state] === 0 && hasOwnRetention(queue));
-  if (isGone && !item.tickets && view.has('release-0.4') && ownerOf(name) === name)
+  if (isGone && !item.tickets && view.has('result-tickets') && ownerOf(name) === name)
     keepUnclaimed(view, name, item);
 }
 
@@ -67,7 +67,7 @@ export function applyRetention(items: Finished, queue: QueueState, state: Finish
   if (keep === undefined) return;
   const { nowMs } = items.view;
   // With the default retention, keep an item 1 ms longer, so it is readable exactly a day later.
-  const inclusiveMs = keep === defaultRetention && items.view.has('release-0.4') ? 1 : 0;
+  const inclusiveMs = keep === defaultRetention && items.view.has('inclusive-retention') ? 1 : 0;
   const count = (): number => queue.counts[state] - (queue.spared?.[state] ?? 0);
   for (let left = purgedAtOnce; count() > 0; left--) {
     if (left === 0) return armQueue(items, queue, nowMs + 1);
@@ -79,7 +79,7 @@ export function applyRetention(items: Finished, queue: QueueState, state: Finish
     // One removal is always allowed, so that retention keeps up with the items that finish.
     if (left < purgedAtOnce && items.view.isOverBudget) return armQueue(items, queue, nowMs + 1);
     // A failed item may be from before release 0.7, or have received an event since it failed.
-    const isUnchecked = state === 'failed' && items.view.has('release-0.7');
+    const isUnchecked = state === 'failed' && items.view.has('spared-items');
     const item = isUnchecked ? items.at(state, oldest) : undefined;
     if (item === undefined || !spareIfNeeded(items, item)) items.removeEntry(state, oldest);
   }

@@ -12,7 +12,8 @@ export function retryRunsNoStep(
   item: RecordItem,
   budget = { children: childrenMax },
 ): boolean {
-  if (item.state !== 'failed' || !item.hasSteps || !layout.view.has('release-0.4')) return false;
+  if (item.state !== 'failed' || !item.hasSteps || !layout.view.has('rewinding-retries'))
+    return false;
   // A step that a crash or a timeout cut off has no record, nor has a plain queue's step that threw.
   if (item.error === crashMessage || item.errorDetails === timeoutDetails) return false;
   if (item.errorDetails === mismatchDetails) return false;

@@ -59,8 +59,8 @@ export function rewind(
   const plan = planRewind(items, item, from);
   const { removed, cutSteps } = plan;
   item.failedStep = undefined;
-  if (cutSteps.length > 0 && items.view.has('release-0.7')) noteCut(items, item, plan, keys);
-  if (items.view.has('release-0.6')) {
+  if (cutSteps.length > 0 && items.view.has('step-keys')) noteCut(items, item, plan, keys);
+  if (items.view.has('incarnations')) {
     item.retries = (item.retries ?? 0) + 1;
     if (cutSteps.length > 0) item.cuts = (item.cuts ?? 0) + 1;
   }
@@ -86,7 +86,7 @@ function removeSteps(items: Items, item: RecordItem, journal: Journal, plan: Rew
   journal.events.unshift(...Array.from(returned, eventOf));
   const consumed = cutSteps.filter((step) => !returned.has(step));
   forgetEvents(journal, consumed);
-  if (items.view.has('release-0.5')) editJournal(items, item).passed = journal.ended;
+  if (items.view.has('branches')) editJournal(items, item).passed = journal.ended;
 }
 
 interface RewindPlan extends Readonly<Record<'steps' | 'kept' | 'removed', readonly Step[]>> {
@@ -107,7 +107,7 @@ export function planRewind(items: Items, item: RecordItem, from: string | undefi
   // A queue that is not a workflow records no failed steps. If `from` names the step that failed,
   // nothing was recorded after it, so nothing is cut.
   const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
-  const failed = items.view.has('release-0.6') ? (journal.failedBranches ?? []) : undefined;
+  const failed = items.view.has('failed-branches') ? (journal.failedBranches ?? []) : undefined;
   const cuts =
     isUnrecorded || from === undefined ? [] : cutsOf(steps, from, journal.reruns, failed);
   const following = stepsFrom(steps, cuts);

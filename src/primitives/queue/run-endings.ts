@@ -26,7 +26,7 @@ import { endStopping } from './wind-down.ts';
 import { completeClaim } from './work.ts';
 
 const feature = 'durable steps';
-const since = 'release-0.5';
+const since = 'run-endings';
 const namesReportedMax = 10;
 
 const endingFields = {
@@ -86,7 +86,7 @@ export const continueRun = rule({
   since,
   args: is.object({ ...endingFields, incarnation: traitFields.incarnation }),
   needs: ({ changes, incarnation }) =>
-    incarnation === undefined ? featureOfTraits(changes?.pushes) : 'release-0.6',
+    incarnation === undefined ? featureOfTraits(changes?.pushes) : 'incarnations',
   isEssential: () => true,
   run(view, args, blobs): boolean {
     const { queue, claim, changes } = args;

@@ -35,7 +35,7 @@ export function scanRunning(
   const { view, name } = layout;
   const startedMs = leadingNumber(from);
   let after = from.slice(sortableLength);
-  if (!view.has('release-0.4')) {
+  if (!view.has('work-budget')) {
     // Release 0.3 read all items first, and failed at an entry whose item was gone.
     const entries = layout.entries('running', Number.POSITIVE_INFINITY, after);
     for (const item of entries.map((entry) => layout.get('running', idOfEntry(entry))))

@@ -96,7 +96,7 @@ export function splitEvents(
   events: readonly ItemEvent[],
 ): { readonly sends: ReadonlyMap<number, SendOrStart>; readonly plain: readonly ItemEvent[] } {
   const sends = new Map<number, SendOrStart>();
-  if (!view.native || !view.has('release-0.7')) return { sends, plain: events };
+  if (!view.native || !view.has('kept-events')) return { sends, plain: events };
   const targets = new Set(events.map(idOf));
   const byId = new Map<string, SendOrStart>();
   for (const [at, each] of pushes.entries()) {
@@ -112,7 +112,7 @@ export function splitEvents(
 
 export const sendOrStart = rule({
   name: 'send-or-start',
-  since: 'release-0.7',
+  since: 'kept-events',
   args: is.object({ ...eventFields, start: pushShape, holding: is.optional(fenceShape) }),
   run(view, args, blobs): SendOutcome {
     const { queue, id } = args;

@@ -192,7 +192,7 @@ export class StartOrder {
       this.#lanes.count(name, this.#edit(queue, name), item.version!, place, change);
     } else if (state === 'waiting') {
       const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}`;
-      const isScattered = name !== '' && this.#view.has('release-0.4');
+      const isScattered = name !== '' && this.#view.has('small-group-pages');
       if (change === 1) this.#ready.add(entry, isScattered ? groupedLeafKeysMax : undefined);
       else this.#ready.delete(entry);
     } else if (state === 'running') {
@@ -256,7 +256,7 @@ export class StartOrder {
    */
   #isAllFresh({ counts: { waiting } }: Readonly<QueueState>): boolean {
     // Release 0.3 could leave stale index entries, and its log must replay to the same state.
-    return (waiting === 0 || this.fresh.isPageOf(waiting)) && this.#view.has('release-0.4');
+    return (waiting === 0 || this.fresh.isPageOf(waiting)) && this.#view.has('checked-item-ids');
   }
 
   /** The priority of the group's next item, if it has one. */

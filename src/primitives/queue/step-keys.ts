@@ -2,6 +2,7 @@
  * What keeps one idempotency key to one effect when a retry cuts steps. It is a record beside the journal,
  * which only runs have that began a map, or were retried `from` a step. The stored layout must stay compatible.
  */
+import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
@@ -98,7 +99,7 @@ export function rejectIfKeysDiffer(items: Items, item: RecordItem): void {
   throw new QuorateError(
     'native-store-required',
     `this worker would use the wrong idempotency keys for the retried item "${toText(item.id)}": upgrade it to Quorate 0.7, and retry the item`,
-    { details: { feature: 'release-0.7' } },
+    { details: { feature: releaseOf('step-keys') } },
   );
 }
 

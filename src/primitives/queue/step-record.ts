@@ -1,5 +1,5 @@
 /** What an item's journal records about one call of its handler. The stored layout must stay compatible. */
-import type { Release } from '../../base/features.ts';
+import type { Behaviour } from '../../base/behaviours.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 
@@ -127,8 +127,8 @@ export function labelOf({ name, branch }: StepRef): string {
   return branch === undefined ? name : `${branch}/${name}`;
 }
 
-export function featureOfRef({ branch, beside }: StepRef): Release | undefined {
-  return (branch ?? beside) === undefined ? undefined : 'release-0.5';
+export function featureOfRef({ branch, beside }: StepRef): Behaviour | undefined {
+  return (branch ?? beside) === undefined ? undefined : 'branches';
 }
 
 export function sizeOfRef({ name, branch }: StepRef): number {

@@ -62,7 +62,7 @@ export interface Recorded {
 
 const feature = 'durable steps';
 const ifGiven = (...values: unknown[]) =>
-  values.some((value) => value !== undefined) ? 'release-0.4' : undefined;
+  values.some((value) => value !== undefined) ? 'workflows' : undefined;
 
 export const rivalsMax = 64;
 
@@ -87,10 +87,11 @@ const recordShape = is.object({
 /** Records a step's result with its writes, or starts a sleep or wait. Repeating it changes nothing. */
 export const recordStep = rule({
   name: 'step',
+  since: 'always',
   args: recordShape,
   needs({ step, caught, supersedes, changes, rivals }) {
-    if (featureOfTraits(changes?.pushes) !== undefined) return 'release-0.6';
-    if (rivals !== undefined) return 'release-0.5';
+    if (featureOfTraits(changes?.pushes) !== undefined) return 'item-traits';
+    if (rivals !== undefined) return 'branches';
     return featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes);
   },
   isEssential: () => true,
@@ -109,7 +110,7 @@ export const recordStep = rule({
  */
 export const recordResult = rule({
   name: 'step-result',
-  since: 'release-0.4',
+  since: 'workflows',
   args: is.tuple(is.name, is.name, is.count, is.text, is.count, is.duration, is.text),
   isEssential: () => true,
   run(view, [queue, id, token, name, occurrence, durationMs, json], blobs): number | Step {
@@ -205,6 +206,7 @@ function newStep({ kind, name, occurrence }: StepRef, startedMs: number): Step {
  */
 export const suspendItem = rule({
   name: 'suspend',
+  since: 'always',
   args: is.object({
     queue: is.name,
     claim: claimRefShape,
@@ -220,7 +222,7 @@ export const suspendItem = rule({
       }),
     ),
   }),
-  needs: ({ until }) => until && (until.batch === undefined ? 'release-0.5' : 'release-0.6'),
+  needs: ({ until }) => until && (until.batch === undefined ? 'branches' : 'wake-batches'),
   isEssential: () => true,
   run(view, { queue, claim, pending, until }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -265,6 +267,7 @@ export const suspendItem = rule({
  */
 export const resumeItem = rule({
   name: 'resume',
+  since: 'always',
   args: is.object({ queue: is.name, id: is.name, lingerMs: is.duration }),
   isEssential: () => true,
   run(view, { queue, id, lingerMs }): null {
@@ -281,6 +284,7 @@ export const resumeItem = rule({
 /** Delivers or stores an event. Returns false if the item is unknown, completed or cancelled. */
 export const sendEvent = rule({
   name: 'send',
+  since: 'always',
   args: is.object({ ...eventFields, holding: is.optional(fenceShape) }),
   needs: ({ idempotencyKey }) => ifGiven(idempotencyKey),
   run(view, event): boolean {
@@ -297,6 +301,7 @@ export const sendEvent = rule({
 
 export const readSteps = rule({
   name: 'steps',
+  since: 'always',
   query: true,
   args: is.object({
     queue: is.name,
@@ -327,7 +332,7 @@ const isPlain = (step: Step): boolean => step.branch === undefined && !isMarker(
 /** Waits until a step has ended after the given order, or the claim has ended. */
 export const whenStepEnds = rule({
   name: 'step-ended',
-  since: 'release-0.4',
+  since: 'workflows',
   query: true,
   args: is.object({ queue: is.name, claim: claimRefShape, after: is.count }),
   channel: ({ queue, claim }) => stepsChannel(queue, claim.id),

@@ -28,7 +28,7 @@ export const stoppingKey = (queue: ByteString, id: ByteString): ByteString =>
 /** Call it when a running item is cancelled, before its claim ends. */
 export function beginStopping({ view, name }: Items, item: RecordItem): void {
   view.notify(`cancelled/${name}`);
-  if (!view.has('release-0.5')) return;
+  if (!view.has('stop-reports')) return;
   const key = stoppingKey(name, item.id);
   const { token, lease, heldUntilMs = 0 } = item.claim!;
   const untilMs = Math.max(view.nowMs + stoppingMs, heldUntilMs);

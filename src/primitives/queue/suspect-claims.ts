@@ -72,7 +72,7 @@ export function chooseItem(
 /** A running item has recorded a step, so it got past the point at which it may have crashed. */
 export function clearSuspicion(layout: RecordLayout, item: RecordItem): void {
   const { view } = layout;
-  if (item.crashes === undefined || !view.has('release-0.5')) return;
+  if (item.crashes === undefined || !view.has('crash-trials')) return;
   const claim = item.claim!;
   layout.touch(item);
   item.crashes = undefined;

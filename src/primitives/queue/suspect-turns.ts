@@ -87,7 +87,7 @@ export function takeTurn(
   const total = new Set([...busy, ...turns.participants.map((each) => each.lease)]).size;
   const free = Math.max(1, Math.floor(total / 2)) - isolated.length;
   const rests = nowMs < (self.restsUntilMs ?? 0);
-  if (view.has('release-0.6'))
+  if (view.has('reserved-workers'))
     turns.reservedUntilMs = hasRegular
       ? nowMs + reserveMs.renewed
       : (turns.reservedUntilMs ?? nowMs + reserveMs.first);

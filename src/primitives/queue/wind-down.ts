@@ -51,7 +51,7 @@ export type LateStep = is.Infer<typeof lateStepShape>;
 
 export const reportStopping = rule({
   name: 'stopping',
-  since: 'release-0.5',
+  since: 'stop-reports',
   args: is.object({
     queue: is.name,
     claim: claimRefShape,
@@ -118,7 +118,7 @@ export function onStoppingTimer(layout: RecordLayout, subject: ByteString): void
  */
 export const whenStopped = rule({
   name: 'children-stopped',
-  since: 'release-0.5',
+  since: 'stop-reports',
   query: true,
   args: is.list(is.object({ queue: is.name, id: is.name })),
   channel: () => stoppedChannel,

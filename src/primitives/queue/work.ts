@@ -82,11 +82,12 @@ const setAsideMax = 128;
 
 export const claimItems = rule({
   name: 'claim',
+  since: 'always',
   args: claimShape,
   needs({ policy, takesTurns, longRunning, graceMs }) {
-    if (featureOfPolicy(policy) !== undefined) return 'release-0.6';
-    if ((longRunning ?? graceMs) !== undefined) return 'release-0.5';
-    return (policy.isWorkflow ?? takesTurns) === undefined ? undefined : 'release-0.4';
+    if (featureOfPolicy(policy) !== undefined) return 'retry-policies';
+    if ((longRunning ?? graceMs) !== undefined) return 'graceful-claims';
+    return (policy.isWorkflow ?? takesTurns) === undefined ? undefined : 'crash-isolation';
   },
   isEssential: () => true,
   run(view, request): Claimed {
@@ -201,6 +202,7 @@ const completionShape = is.object({
 /** Completes an item and commits the handler's writes. Returns false if the claim has ended. */
 export const completeItem = rule({
   name: 'complete',
+  since: 'always',
   args: completionShape,
   needs: ({ changes }) => featureOfChanges(changes),
   isEssential: () => true,
@@ -227,6 +229,7 @@ export function completeClaim(
 /** Ends an attempt that failed. Returns whether the item was dead-lettered. */
 export const failItem = rule({
   name: 'fail',
+  since: 'always',
   args: is.object({
     queue: is.name,
     claim: claimRefShape,
@@ -245,9 +248,9 @@ export const failItem = rule({
     deadlines: is.optional(is.list(deadlineShape)),
   }),
   needs({ policy, step, failure, deadlines, errorDetails }) {
-    if (featureOfPolicy(policy) !== undefined) return 'release-0.6';
+    if (featureOfPolicy(policy) !== undefined) return 'retry-policies';
     const added = policy.isWorkflow ?? step ?? failure ?? deadlines ?? errorDetails;
-    return added === undefined ? undefined : 'release-0.4';
+    return added === undefined ? undefined : 'workflows';
   },
   isEssential: () => true,
   run(view, args): boolean {
@@ -275,6 +278,7 @@ export const failItem = rule({
 /** Returns an item to the queue without using an attempt. */
 export const releaseItem = rule({
   name: 'release',
+  since: 'always',
   args: is.object({ queue: is.name, claim: claimRefShape, delayMs: is.duration }),
   isEssential: () => true,
   run(view, { queue, claim, delayMs }): null {
@@ -291,6 +295,7 @@ export const releaseItem = rule({
 
 export const reportProgress = rule({
   name: 'progress',
+  since: 'always',
   args: is.object({ queue: is.name, claim: claimRefShape, progress: is.optional(is.text) }),
   // Without a `progress` field, this is the worker renewing its claim. A handler's `progress()`
   // always sets the field, even to undefined.
@@ -308,7 +313,7 @@ export const reportProgress = rule({
 /** Keeps a claim for at least this long, whatever its visibility timeout. */
 export const extendClaim = rule({
   name: 'extend',
-  since: 'release-0.5',
+  since: 'extended-claims',
   args: is.object({ queue: is.name, claim: claimRefShape, durationMs: is.duration }),
   isEssential: () => true,
   run(view, { queue, claim: ref, durationMs }): null {
@@ -324,6 +329,7 @@ export const extendClaim = rule({
 /** The long poll of idle workers. Only one is woken at a time, so they do not race for an item. */
 export const whenReady = rule({
   name: 'queue-ready',
+  since: 'always',
   query: true,
   args: is.name,
   channel: (queue) => `ready/${queue}`,
@@ -345,7 +351,7 @@ export const whenRegularReady = rule({
   // Wake all waiters. If only one woke and it was this kind, nobody would take a crash-interrupted
   // item.
   wakesOne: false,
-  since: 'release-0.4',
+  since: 'crash-isolation',
   run: (view, queue): true | null =>
     openNativeQueue(view, 'read', queue, 'long polls').nextRegular() === undefined ? null : true,
 });
@@ -366,9 +372,9 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   const [queue, ...id] = subject.split('/');
   const layout = RecordLayout.of(view, queue!);
   // Release 0.3 could migrate an item whose id has a slash.
-  const item = layout.get('waiting', view.has('release-0.4') ? id.join('/') : id[0]!)!;
+  const item = layout.get('waiting', view.has('checked-item-ids') ? id.join('/') : id[0]!)!;
   // Release 0.3 could overwrite an item with another of the same id, which left its timer behind.
-  if (item === undefined && view.has('release-0.4')) return;
+  if (item === undefined && view.has('checked-item-ids')) return;
   // The next claim decides whether it has waited too long.
   if (item.isSetAside) return layout.reindex(item, {});
   if (item.claim === undefined) return layout.wake(item);
@@ -376,7 +382,7 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   const leftMs = overtimeMs(view, item);
   if (leftMs > 0) return layout.timeOutIn(item, leftMs);
   const { policy } = item.claim;
-  const errorDetails = view.has('release-0.4') ? timeoutDetails : undefined;
+  const errorDetails = view.has('error-details') ? timeoutDetails : undefined;
   failAttempt(layout, item, policy, { error: timeoutMessage(policy), errorDetails });
   yieldToSuccessor(layout, item);
 }
@@ -384,7 +390,7 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
 /** Returns the items of an expired or revoked session to their queues. */
 export function onSessionEnd(view: NativeView, lease: string): void {
   forgetWorker(view, lease);
-  const hadSuspects = view.has('release-0.5') && hasTrials(view, lease);
+  const hadSuspects = view.has('crash-trials') && hasTrials(view, lease);
   for (const queue of queuesOf(view, lease)) {
     const layout = RecordLayout.of(view, queue);
     if (hadSuspects) layout.editWorker(lease).hadSuspects = true;
@@ -410,12 +416,12 @@ function requeueLost(layout: RecordLayout, item: RecordItem): void {
   const lost = claim.policy.isWorkflow ? noteLostRun(layout, item) : undefined;
   if (item.attempts === attempts && forgive(item, claim.policy.crashes)) refundAttempt(item);
   noteCrash(item);
-  if (view.has('release-0.5')) {
+  if (view.has('crash-trials')) {
     const company = companyOf(view, workerOf(layout.state, claim.lease)!, claim);
     if (suspect(item, company, view.nowMs) && lost !== undefined) lost.isExcused = true;
   }
   layout.requeue(item, 0);
-  if (view.has('release-0.6')) noteLostClaim(layout, item, claim);
+  if (view.has('lost-claim-reports')) noteLostClaim(layout, item, claim);
 }
 
 /**

@@ -51,7 +51,7 @@ const stepFields = {
 /** A query that does nothing, but fails if the cluster does not support workflows. */
 export const checkWorkflows = rule({
   name: 'workflows',
-  since: 'release-0.4',
+  since: 'workflows',
   query: true,
   args: is.name,
   // Pushes that were already accepted depend on it.
@@ -69,7 +69,7 @@ export const checkWorkflows = rule({
  */
 export const startStep = rule({
   name: 'step-start',
-  since: 'release-0.4',
+  since: 'workflows',
   args: is.object({
     ...stepFields,
     attempts: is.count,
@@ -80,7 +80,7 @@ export const startStep = rule({
     isSuspect: is.optional(is.flag),
     crashes: is.optional(is.count),
   }),
-  needs: ({ step, crashes }) => (crashes !== undefined ? 'release-0.6' : featureOfRef(step)),
+  needs: ({ step, crashes }) => (crashes !== undefined ? 'retry-policies' : featureOfRef(step)),
   isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, attempts, isSuspect, crashes }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -127,7 +127,7 @@ export const startStep = rule({
 /** Records a failed attempt, and either starts the backoff or ends the step. Repeating it changes nothing. */
 export const failStep = rule({
   name: 'step-fail',
-  since: 'release-0.4',
+  since: 'workflows',
   args: is.object({
     ...stepFields,
     attempt: is.count,
@@ -141,8 +141,8 @@ export const failStep = rule({
     isCutOff: is.optional(is.flag),
   }),
   needs({ step, isCutOff, backoff }) {
-    if (backoff !== undefined) return 'release-0.6';
-    return isCutOff === undefined ? featureOfRef(step) : 'release-0.5';
+    if (backoff !== undefined) return 'retry-policies';
+    return isCutOff === undefined ? featureOfRef(step) : 'cut-off-steps';
   },
   isEssential: () => true,
   run(view, args): Step {
@@ -173,14 +173,14 @@ export const failStep = rule({
 /** Ends an attempt without counting it, and starts the next one after a delay. */
 export const postponeStep = rule({
   name: 'step-postpone',
-  since: 'release-0.5',
+  since: 'postponed-steps',
   args: is.object({
     ...stepFields,
     delayMs: is.duration,
     /** Another step may have asked for this, so the attempt may have done its work. */
     isDoubtful: is.optional(is.flag),
   }),
-  needs: ({ isDoubtful }) => (isDoubtful === undefined ? undefined : 'release-0.6'),
+  needs: ({ isDoubtful }) => (isDoubtful === undefined ? undefined : 'doubtful-steps'),
   isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, delayMs, isDoubtful }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -205,7 +205,7 @@ export const postponeStep = rule({
  */
 export const stopStep = rule({
   name: 'step-stop',
-  since: 'release-0.4',
+  since: 'workflows',
   args: is.object({ ...stepFields, stoppedBy: is.count }),
   needs: ({ step }) => featureOfRef(step),
   isEssential: () => true,
@@ -232,7 +232,7 @@ export const stopStep = rule({
 /** Pushes a child together with the step that waits for it. Repeating it changes nothing. */
 export const invokeChild = rule({
   name: 'invoke',
-  since: 'release-0.4',
+  since: 'workflows',
   args: is.object({ ...stepFields, child: pushShape }),
   needs: ({ step, child }) => featureOfTraits([child]) ?? featureOfRef(step),
   isEssential: () => true,
@@ -273,7 +273,7 @@ export const invokeChild = rule({
       return copyOf(step);
     }
     const incarnation =
-      !given.chosen && view.has('release-0.6') ? incarnationOf(given.id, given) : undefined;
+      !given.chosen && view.has('incarnations') ? incarnationOf(given.id, given) : undefined;
     const isDerived = incarnation !== undefined;
     const request = {
       // A child that keeps its earlier id and is pushed again must not derive its earlier ids too.
@@ -300,7 +300,7 @@ export const invokeChild = rule({
       const at = branch === undefined ? { name, occurrence } : { name, occurrence, branch };
       others.push({ queue, id: item.id, step: at, isOwner });
       child.parents = others;
-      if (view.has('release-0.5')) child.invokedBy ??= { queue, id: item.id };
+      if (view.has('many-parents')) child.invokedBy ??= { queue, id: item.id };
     }
     pageOut(layout, item, journal);
     return copyOf(step);

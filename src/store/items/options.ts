@@ -457,3 +457,8 @@ function rateOf(name: string, given: Rate | number): QueueSettings['rateLimit'] 
   checkNumber(name, numberOf(perMs), { min: 1 });
   return { points: limitOf(name, points), perMs: wireDuration(numberOf(perMs)) };
 }
+
+/** Names a queue's option in a message. */
+export function optionOf(queue: string, option: string): string {
+  return `the option \`${option}\` of queue ${JSON.stringify(queue)}`;
+}

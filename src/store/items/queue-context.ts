@@ -4,8 +4,7 @@ import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
-import { mayUse } from './level.ts';
-import type { QueueConfig } from './options.ts';
+import { optionOf, type QueueConfig } from './options.ts';
 
 /** What a workflow has beyond the settings of a queue. */
 export interface WorkflowSettings {
@@ -33,7 +32,9 @@ export function policyOf({ core, name, policy, newerPolicy }: QueueContext): Ret
   const { version, crashes, backoff } = newerPolicy;
   if ((version ?? crashes ?? backoff) === undefined) return policy;
   const usable = <Value>(option: string, value: Value) =>
-    value !== undefined && mayUse(core, name, option) ? value : undefined;
+    value !== undefined && core.executor.cluster.mayUse('retry-policies', optionOf(name, option))
+      ? value
+      : undefined;
   return {
     ...policy,
     version,

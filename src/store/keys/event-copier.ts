@@ -3,7 +3,6 @@ import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { eventCopyPrefix } from '../../primitives/record-keys.ts';
-import { hasFeature } from '../runtime/active-features.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { levelRemedy } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
@@ -38,7 +37,7 @@ export class EventCopier {
     const { changes, blobs } = command;
     const repeatedBytesMax = Math.min(this.#quotaBytes, defaultQuotaBytes) * repeatedShare;
     // Also on a backend that rejects all events, because it may have switched to native commands.
-    const copies = hasFeature(core, 'release-0.7')
+    const copies = core.executor.cluster.has('kept-events')
       ? []
       : copiesFor(core, command, repeatedBytesMax);
     if (copies.length === 0) return command.send(changes, blobs);
@@ -75,7 +74,7 @@ export class EventCopier {
     await client
       .retry(limits, (attempt) => executor.cluster.check(attempt))
       .catch((err: unknown) => logger.debug({ err }, "could not check the cluster's features"));
-    return executor.cluster.has('release-0.7');
+    return executor.cluster.has('kept-events');
   }
 
   #spaceOf(queue: ByteString): CopySpace {
@@ -86,7 +85,7 @@ export class EventCopier {
 
   #announce(queue: ByteString): void {
     // The window may have ended since the previous check.
-    if (this.#core.executor.cluster.has('release-0.7')) return;
+    if (this.#core.executor.cluster.has('kept-events')) return;
     warnOnce(
       `the send-or-start events of "${toText(queue)}" still end with their run, if it fails or does not read them; their copies stay under ${toText(prefixOf(queue))} for 30 days. To pass them on, ${levelRemedy}`,
       this.#core.logger,

@@ -16,7 +16,6 @@ import { durationMsMax, wholeSeconds } from '../check-number.ts';
 import { DerivedIds, type Origin } from '../items/derived-ids.ts';
 import type { ItemOptions } from '../items/options.ts';
 import type { Key } from '../key-layout.ts';
-import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
@@ -254,7 +253,11 @@ export class WriteBuffer {
 
   #supported(ttls: Changes['ttls']): Changes['ttls'] {
     const core = this.#core;
-    if (core.isStrict || !core.executor.cluster.isNative || hasFeature(core, 'release-0.4'))
+    if (
+      core.isStrict ||
+      !core.executor.cluster.isNative ||
+      core.executor.cluster.has('full-writes')
+    )
       return ttls;
     warnOnce(
       '`ttlMs` is ignored in writes and transactions until every member runs 0.4',

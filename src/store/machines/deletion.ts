@@ -23,7 +23,6 @@ import {
   prefixOf,
   rangeOf,
 } from './layout.ts';
-import { requireMachines } from './support.ts';
 
 /** A write of this many of the longest keys fits in a request. */
 const pageKeys = 500;
@@ -37,7 +36,7 @@ export async function deleteMachine(
   const prefix = prefixOf(name);
   const holding = fenceOf(options.holding);
   const limits = { signal: options.signal, timeoutMs: options.timeoutMs ?? undefined };
-  await requireMachines(core, limits);
+  await core.executor.cluster.require('full-writes', 'machines', limits);
   const key = prefix + controlFolder;
   await core.executor.run(
     deleteRange,

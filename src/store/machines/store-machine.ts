@@ -29,7 +29,6 @@ import { currentHead } from './head.ts';
 import { folders, prefixOf } from './layout.ts';
 import { type OpenMachine, openMachinesOf } from './open-machines.ts';
 import { State } from './state.ts';
-import { requireMachines } from './support.ts';
 
 /** Options of a command of `store.machine()`. */
 export interface StoreCommandOptions extends WriteOptions {
@@ -125,7 +124,7 @@ export class StoreMachine<
     });
     let handle: StoreMachine<Definition> | undefined;
     try {
-      await requireMachines(core, limitsOf(deadline));
+      await core.executor.cluster.require('full-writes', 'machines', limitsOf(deadline));
       // The load retries every error, so let this read report a missing permission.
       await currentHead(core, prefix, limitsOf(deadline));
       handle = new StoreMachine(core, name, definition);

@@ -44,8 +44,8 @@ export function reportFailure(host: StepHost, failed: Failed): Promise<unknown> 
     claim,
     policy: policyOf(context),
     ...describeFailure(err),
-    errorDetails: cluster.isNative && cluster.has('release-0.4') ? encodeDetails(err) : undefined,
-    ...(cluster.has('release-0.4') && { step, failure: recordFailure(err, isFatal) }),
+    errorDetails: cluster.has('error-details') ? encodeDetails(err) : undefined,
+    ...(cluster.has('workflows') && { step, failure: recordFailure(err, isFatal) }),
     permanent: skipsAttempts(failed),
     jitter: jitter * core.client.backend.random.fraction(),
   };

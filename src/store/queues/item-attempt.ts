@@ -281,7 +281,7 @@ export class ItemAttempt implements StepHost {
   extendClaim(timeoutMs: number): Promise<void> | undefined {
     const { core, policy } = this.context;
     const fits = timeoutMs <= policy.visibilityMs / 2 && this.#timer?.isEarly !== false;
-    if (fits || !core.executor.cluster.has('release-0.5')) return undefined;
+    if (fits || !core.executor.cluster.has('extended-claims')) return undefined;
     this.#extension ??= new ClaimExtension(this.context, this.claim);
     if (this.#extension.covers(timeoutMs)) return void this.renewed();
     return this.#steps!.commands.request('extend the claim of a step', () =>

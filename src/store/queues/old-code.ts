@@ -4,7 +4,6 @@ import { QuorateError } from '../../base/errors.ts';
 import { expiryMessage } from '../../primitives/queue/lifecycle.ts';
 import { deferRun, deferralMs, versionTimeoutOf } from '../../primitives/queue/newer-code.ts';
 import { type Claimed, releaseItem } from '../../primitives/queue/work.ts';
-import { hasLevel } from '../items/level.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { MissingPatch } from '../workflows/patch-check.ts';
@@ -47,7 +46,7 @@ export class OldCode {
     const error = expiryMessage(`calls patched("${patch}")`);
     const jitter = client.backend.random.fraction();
     this.#log({ id, patch }, `they took the patch "${patch}", which this worker's code lacks`);
-    if (hasLevel(core)) {
+    if (core.executor.cluster.has('item-versions')) {
       const reply = await client.persist(task, () =>
         executor.run(deferRun, { queue, claim, error, jitter }),
       );

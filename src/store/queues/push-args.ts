@@ -2,7 +2,6 @@
 import { getter } from '../../base/prototypes.ts';
 import type { Traits } from '../../primitives/queue/item-traits.ts';
 import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
-import { hasLevel, mayUse } from '../items/level.ts';
 import {
   backoffOf,
   type ItemOptions,
@@ -15,6 +14,7 @@ import {
   nameOf,
   numberOf,
   type OptionReader,
+  optionOf,
   priorityOf,
   retryMsOf,
   timeOf,
@@ -22,7 +22,6 @@ import {
 } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
-import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import { activeTrace } from '../tracing.ts';
 
@@ -83,13 +82,13 @@ function addTraits(core: Core, queue: string, push: object, traits: Traits): voi
   const { cluster } = core.executor;
   for (const [name, value] of Object.entries(traits)) {
     if (value === undefined) continue;
-    if (hasLevel(core) || (core.isStrict && name !== 'name'))
+    if (cluster.has('item-traits') || (core.isStrict && name !== 'name'))
       Object.assign(push, { [name]: value });
     else
       defineGetter(push, name, () =>
         cluster.mode === undefined ||
         (cluster.isNative && name !== 'name') ||
-        mayUse(core, queue, name)
+        cluster.mayUse('item-traits', optionOf(queue, name))
           ? value
           : undefined,
       );
@@ -105,8 +104,8 @@ function defineGetter(target: object, name: string, get: () => unknown): void {
  * checks again when it sends the push.
  */
 function takesAttempts(core: Core, queue: string): boolean {
-  const { mode } = core.executor.cluster;
-  if (mode === undefined || (mode === 'native' && hasFeature(core, 'release-0.4'))) return true;
+  const { cluster } = core.executor;
+  if (cluster.mode === undefined || cluster.has('push-options')) return true;
   warnUnsupported(queue, 'attempts');
   return false;
 }

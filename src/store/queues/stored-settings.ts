@@ -3,8 +3,7 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
 import type { Rule } from '../../primitives/view.ts';
-import { requireLevel } from '../items/level.ts';
-import { warnNotNative } from '../items/options.ts';
+import { optionOf, warnNotNative } from '../items/options.ts';
 import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Limits } from '../runtime/deadline.ts';
@@ -115,7 +114,12 @@ export class StoredSettings {
     const { core, name, queue, settings, areSettingsConverted, workflow } = this.#context;
     const option = optionNeedingLevel(this.#context);
     try {
-      if (option !== undefined) await requireLevel(core, name, option, limits);
+      if (option !== undefined)
+        await core.executor.cluster.require(
+          option === 'backoff' ? 'retry-policies' : 'item-versions',
+          optionOf(name, option),
+          limits,
+        );
     } catch (error) {
       // On plain etcd, the worker warns that it has no effect.
       if (option !== 'backoff' || core.executor.cluster.isNative || !mayIgnore(core, error))

@@ -9,7 +9,6 @@ import { reportLostClaim } from '../../primitives/queue/lost-claims.ts';
 import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
 import { type Claimed, claimItems, whenRegularReady } from '../../primitives/queue/work.ts';
 import { wireDuration } from '../check-number.ts';
-import { hasLevel } from '../items/level.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
@@ -190,7 +189,7 @@ export class Worker implements AttemptOwner {
 
   #takesTurns(): boolean {
     const { cluster } = this.context.core.executor;
-    return cluster.isNative && cluster.has('release-0.4');
+    return cluster.has('crash-isolation');
   }
 
   /**
@@ -200,7 +199,7 @@ export class Worker implements AttemptOwner {
   #mayLackFeatures(): boolean {
     const { clock, executor } = this.context.core;
     if (!executor.cluster.isNative) return executor.cluster.mode === undefined;
-    return !executor.cluster.has('release-0.6') && clock.monotonicMs() >= this.#featureCheckAtMs;
+    return !executor.cluster.has('item-versions') && clock.monotonicMs() >= this.#featureCheckAtMs;
   }
 
   async #checkFeatures(): Promise<void> {
@@ -241,7 +240,7 @@ export class Worker implements AttemptOwner {
     const { core, queue, workflow } = this.context;
     const policy = policyOf(this.context);
     const fromMs = this.#scan.fromMs();
-    const isCurrent = this.#takesTurns() && core.executor.cluster.has('release-0.5');
+    const isCurrent = this.#takesTurns() && core.executor.cluster.has('graceful-claims');
     const args = {
       queue,
       lease: session.id,
@@ -355,7 +354,7 @@ export class Worker implements AttemptOwner {
   /** Without a timeout, the report stays ahead of the next claim through an outage. */
   #reportLost({ id, claim }: ItemAttempt): void {
     const { core, name, queue } = this.context;
-    if (!hasLevel(core)) return;
+    if (!core.executor.cluster.has('lost-claim-reports')) return;
     const limits = { signal: this.#quit, timeoutMs: Number.POSITIVE_INFINITY };
     core.executor.run(reportLostClaim, { queue, claim }, limits).catch((err: unknown) => {
       core.logger.debug(

@@ -12,8 +12,9 @@
  * still share one round trip.
  */
 
+import { type Behaviour, releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { type Release, windowedReleases } from '../../base/features.ts';
+import { windowedReleases } from '../../base/features.ts';
 import { numberJson, stringifyJson } from '../../base/json.ts';
 import { randomId } from '../../ports/random.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
@@ -201,7 +202,7 @@ export class Batcher {
     if (!(window.at(-1)!.isPart ? this.#fitsPart() : this.#isLightlyLoaded())) return false;
     if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
     if (!this.#writes) return true;
-    return cluster.has('release-0.4') && !cluster.isTimeStale && client.held === undefined;
+    return cluster.has('pipelined-batches') && !cluster.isTimeStale && client.held === undefined;
   }
 
   #fitsPart(): boolean {
@@ -288,7 +289,7 @@ export class Batcher {
     if (!(error instanceof QuorateError) || mayBeApplied(error)) return true;
     // Release 0.3 reports an oversized response, after applying the batch, like an oversized
     // request.
-    return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('release-0.4');
+    return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('guarded-batches');
   }
 
   #needsPreparation(): boolean {
@@ -346,9 +347,9 @@ export class Batcher {
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     const work = new BatchWork(this.#items);
-    const splits = this.#writes && cluster.has('release-0.4');
+    const splits = this.#writes && cluster.has('pipelined-batches');
     let json = '';
-    let claimsLeft = cluster.has('release-0.4') ? batchCallsMax : unguardedClaimsMax;
+    let claimsLeft = cluster.has('guarded-batches') ? batchCallsMax : unguardedClaimsMax;
     for (let size = 0; calls.length < this.#callsMax && !work.isFull; ) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
@@ -459,7 +460,8 @@ function isTooLarge(error: unknown): boolean {
   return hasCode(error, 'request-too-large') || hasCode(error, 'message-too-large');
 }
 
-function upgradeRequired(release: Release): QuorateError {
+function upgradeRequired(behaviour: Behaviour): QuorateError {
+  const release = releaseOf(behaviour);
   const remedy = windowedReleases.includes(release)
     ? levelRemedy
     : 'upgrade every member, and keep each online until all have started';

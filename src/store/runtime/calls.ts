@@ -2,8 +2,8 @@
  * Calls that wait for their result. All share one timer and one list, because a timer and two signal
  * listeners per call would cost more than the call itself.
  */
+import type { Behaviour } from '../../base/behaviours.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
-import type { Release } from '../../base/features.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { after } from '../../ports/sleep.ts';
@@ -85,8 +85,9 @@ export class StoreCall {
   }
 
   /** The feature that every member must support before this call is sent. */
-  get feature(): Release | undefined {
-    return this.rule.needs?.(this.args) ?? this.rule.since;
+  get feature(): Behaviour | undefined {
+    const { needs, since } = this.rule;
+    return needs?.(this.args) ?? (since === 'always' ? undefined : since);
   }
 
   /** Becomes its substitute, which keeps the call's place in the order. Without one, it rejects. */

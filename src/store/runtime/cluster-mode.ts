@@ -4,14 +4,10 @@
  * permanently.
  */
 
+import { type Behaviour, hasBehaviour, releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import {
-  hasRelease,
-  latestRelease,
-  noFeatures,
-  type Release,
-  releaseNumber,
-} from '../../base/features.ts';
+import { latestRelease, noFeatures, releaseNumber } from '../../base/features.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import { rangeRequest, txnRequest } from '../../mvcc/make-request.ts';
 import {
   decodeMessage,
@@ -21,6 +17,7 @@ import {
   type Status,
 } from '../../primitives/native/protocol.ts';
 import { receiptRetentionMs } from '../../primitives/native/receipts.ts';
+import { nativeRequired } from '../../primitives/view.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
 import { ownPrefix } from '../key-layout.ts';
 import type { Limits } from './deadline.ts';
@@ -81,9 +78,40 @@ export class ClusterMode {
     this.#timeSeenAt = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
   }
 
-  /** Whether every member supported the release at the latest check. */
-  has(release: Release): boolean {
-    return hasRelease(this.#features, release);
+  /**
+   * Whether the cluster ran native commands with this behaviour at the latest check. While it lacks the
+   * behaviour, asking checks again in the background, so that a caller notices an upgrade.
+   */
+  has(behaviour: Behaviour): boolean {
+    if (!this.isNative) return false;
+    if (hasBehaviour(this.#features, behaviour)) return true;
+    this.refreshFeatures();
+    return false;
+  }
+
+  /**
+   * Like {@link ClusterMode.has}, for an option that is harmless to ignore. It warns once if it is ignored.
+   * @param subject names the option in the warning
+   */
+  mayUse(behaviour: Behaviour, subject: string): boolean {
+    if (this.has(behaviour)) return true;
+    const why = this.isNative ? levelRemedy : 'it needs Quorate members, and a finalized store';
+    warnOnce(`${subject} has no effect yet: ${why}`, this.#client.backend.logger);
+    return false;
+  }
+
+  /**
+   * Like {@link ClusterMode.has}, but it asks the cluster before it rejects.
+   * @throws QuorateError `native-store-required`, `timeout`, `aborted`, `closing`
+   */
+  async require(behaviour: Behaviour, subject: string, limits: Limits): Promise<void> {
+    const isActive = (): boolean => this.isNative && hasBehaviour(this.#features, behaviour);
+    if (!isActive()) await this.#client.retry(limits, (attempt) => this.check(attempt));
+    if (isActive()) return;
+    if (!this.isNative) throw nativeRequired(subject);
+    throw new QuorateError('native-store-required', `cannot use ${subject} yet: ${levelRemedy}`, {
+      details: { feature: releaseOf(behaviour) },
+    });
   }
 
   /**

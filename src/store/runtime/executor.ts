@@ -89,7 +89,7 @@ export class Executor {
   ): Promise<Reply<Value>> {
     const changes = (args as { changes?: Changes } | null)?.changes;
     const { eventCopier, cluster } = this;
-    if (changes?.events === undefined || eventCopier === undefined || cluster.has('release-0.7'))
+    if (changes?.events === undefined || eventCopier === undefined || cluster.has('kept-events'))
       return this.#run(rule, args, limits, blobs);
     // Only the cluster's first response tells whether the events need copies.
     return new Promise((resolve, reject) => {

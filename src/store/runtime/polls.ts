@@ -58,8 +58,7 @@ export class Polls {
    * `nowMs`.
    */
   poll(rule: AnyRule, args: unknown, signal: CancelSignal): Promise<Reply<unknown>> {
-    if (this.#cluster.has('release-0.4')) return this.#multiplexed(rule, args, signal);
-    this.#cluster.refreshFeatures();
+    if (this.#cluster.has('shared-polls')) return this.#multiplexed(rule, args, signal);
     return this.#singlePolls < singlePollsMax
       ? this.#single(rule, args, signal)
       : this.#queryLater(rule, args, signal);

@@ -4,7 +4,6 @@
  */
 
 import { backoffAfter } from '../../base/backoff.ts';
-import { hasLevel } from '../items/level.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
@@ -163,7 +162,7 @@ export class JobRunner {
     const { time, attempt } = running;
     const buffer = new WriteBuffer(this.#core, ownOperations);
     // Two manual runs can have the same time.
-    if (!running.manual && hasLevel(this.#core))
+    if (!running.manual && this.#core.executor.cluster.has('incarnations'))
       buffer.origin = () => ({
         timeMs: Math.max(0, Date.parse(time)),
         path: ['schedule', name, time],

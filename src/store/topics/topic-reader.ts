@@ -1,7 +1,6 @@
 /** A subscriber's position in a topic, and the long polls that advance it. */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { followTopic, lastOffset, readTopic, type TopicPage } from '../../primitives/topic.ts';
-import { hasFeature } from '../runtime/active-features.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
@@ -22,7 +21,7 @@ const staleRetryMs = 100;
 
 /** Whether every member supports removing topics. Until then, it checks again in the background. */
 export function hasTopicRemoval(core: Core): boolean {
-  return hasFeature(core, 'release-0.4');
+  return core.executor.cluster.has('topic-removal');
 }
 
 export class TopicReader {

@@ -1,7 +1,6 @@
 /** Takes a working call to its next rest: it gathers the facts for `call-moves.ts`, waits, and does the work. */
 import { assert } from '../../base/assert.ts';
 import { isMarker, labelOf, type Step } from '../../primitives/queue/step-record.ts';
-import { hasLevel } from '../items/level.ts';
 import type { Call } from './branch.ts';
 import { moveAfterWork, moveOnRecord, moveWhenReady, type Rest } from './call-moves.ts';
 import type { History } from './history.ts';
@@ -66,7 +65,9 @@ function clearanceFor(run: Run, call: Call, known: Step | undefined): Promise<un
   if (!branch.isRacing) return replay;
   // Before release 0.6, a retry from a step restarts only the sleeps that were recorded after it.
   const followsSteps =
-    ref.kind === 'sleep' && known === undefined && !hasLevel(run.link.host.context.core);
+    ref.kind === 'sleep' &&
+    known === undefined &&
+    !run.link.host.context.core.executor.cluster.has('restarted-deadlines');
   return ref.kind === 'step' || followsSteps ? afterStoredEvents(run, call, replay) : replay;
 }
 

@@ -4,7 +4,6 @@
  */
 import { nextSlice } from '../../ports/sleep.ts';
 import { recordMapList } from '../../primitives/queue/branch-rules.ts';
-import { hasFeature } from '../runtime/active-features.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Call } from './branch.ts';
 import type { MapSlots } from './map-slots.ts';
@@ -30,7 +29,7 @@ export class MapLists {
   before({ ref }: Call): Promise<void> | undefined {
     if (ref.branch === undefined) return undefined;
     const canSend =
-      this.#unsent.length > 0 && hasFeature(this.#link.host.context.core, 'release-0.7');
+      this.#unsent.length > 0 && this.#link.host.context.core.executor.cluster.has('step-keys');
     return canSend ? this.flush() : this.#storing;
   }
 

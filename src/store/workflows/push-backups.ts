@@ -41,7 +41,8 @@ export function needsBackup(host: Host): boolean {
   const { cluster } = context.core.executor;
   if (!cluster.recoversAutomatically) {
     // While a connected store keeps running, a deploy can switch it on, or replace members that do not report it.
-    const mayChange = cluster.recoversAutomatically === false || !cluster.has('release-0.7');
+    const mayChange =
+      cluster.recoversAutomatically === false || !cluster.has('reported-recovery-mode');
     if (mayChange && cluster.isNative) cluster.refreshFeatures();
     return false;
   }

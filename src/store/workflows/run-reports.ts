@@ -14,7 +14,6 @@ import {
 } from '../../primitives/queue/step-record.ts';
 import { completeItem } from '../../primitives/queue/work.ts';
 import { derivedId } from '../items/derived-ids.ts';
-import { hasLevel } from '../items/level.ts';
 import { escaped } from '../key-layout.ts';
 import { deletingCopies, hasCopy } from '../keys/event-copies.ts';
 import { jsonBytes } from '../keys/formats.ts';
@@ -41,7 +40,7 @@ export async function complete(
 ): Promise<boolean> {
   const { core, name, workflow } = host.context;
   if (hasPushes(given.changes) && needsBackup(host)) await backUpPush(host);
-  if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('release-0.5'))))
+  if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('run-endings'))))
     return (await core.executor.run(completeItem, given, {}, blobs)).value;
   const value = await end(runner, (consumed) =>
     core.executor.run(completeRun, { ...given, ...consumed }, {}, blobs),
@@ -158,13 +157,17 @@ export async function prepareFailure(
   const { core, queue, name, workflow } = context;
   if (workflow === undefined) return undefined;
   const thrower = runner.throwerOf(error);
-  const all = [...(hasLevel(core) ? [] : winningTimeouts(runner)), ...rules.deadlines(thrower)];
+  const all = [
+    ...(core.executor.cluster.has('restarted-deadlines') ? [] : winningTimeouts(runner)),
+    ...rules.deadlines(thrower),
+  ];
   const plain = all.filter(({ step }) => step.branch === undefined);
   const deadlines = all.filter(({ step }) => step.branch !== undefined);
   const ofOpenMaps = open.all().flatMap(({ reruns = [] }) => reruns);
   const orders = [...root.uncaught(error), ...ofOpenMaps, ...runner.fatalOrders];
   const failed = failedBranches(runner);
-  const branches = failed.length > 0 && hasLevel(core) ? failed : undefined;
+  const branches =
+    failed.length > 0 && core.executor.cluster.has('failed-branches') ? failed : undefined;
   if (branches === undefined) for (const order of successesIn(runner, failed)) orders.push(order);
   const changes: Promise<unknown>[] = open.all().flatMap((call) => {
     const cause = rules.causeToStop(call, error, thrower);

@@ -132,10 +132,9 @@ export class RunState {
   awaitUpgrade(): void {
     const { context } = this.#host;
     const { cluster } = context.core.executor;
-    cluster.refreshFeatures();
-    if (!cluster.has('release-0.5')) warnAbout(context, 'upgradePending');
+    if (!cluster.has('branches')) warnAbout(context, 'upgradePending');
     this.#hasHandedOver = true;
-    this.interrupt(cluster.has('release-0.5') ? 0 : upgradeRecheckMs);
+    this.interrupt(cluster.has('branches') ? 0 : upgradeRecheckMs);
   }
 
   /** Called when the run's signal has fired. */

@@ -15,7 +15,6 @@ import {
 import { wireDuration } from '../check-number.ts';
 import { DerivedIds, type Origin } from '../items/derived-ids.ts';
 import { isPermanent } from '../items/item-run.ts';
-import { hasLevel } from '../items/level.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import { hasCode } from '../runtime/failures.ts';
@@ -282,7 +281,7 @@ export class StepCalls {
     const durationMs = elapsedMs();
     const isPlain = (writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
     let step: Step | undefined;
-    if (isPlain && core.executor.cluster.has('release-0.4'))
+    if (isPlain && core.executor.cluster.has('workflows'))
       step = await this.#recordResult(call.ref, durationMs, result);
     else {
       const args = { durationMs, result, changes: writes?.changes };
@@ -298,7 +297,10 @@ export class StepCalls {
 
   async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {
     const isDoubtful =
-      (mayBeDone && call.branch.isRacing && hasLevel(this.#link.host.context.core)) || undefined;
+      (mayBeDone &&
+        call.branch.isRacing &&
+        this.#link.host.context.core.executor.cluster.has('doubtful-steps')) ||
+      undefined;
     if (this.#records.isCurrent)
       return this.#commands.about(call, 'postpone a step', postponeStep, { delayMs, isDoubtful });
     this.postponeMs = Math.max(this.postponeMs, delayMs);

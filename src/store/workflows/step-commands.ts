@@ -122,7 +122,7 @@ export class StepCommands {
     const { caught } = outermost(call);
     const { ref, beside } = call;
     const isNoted =
-      beside !== undefined && context.workflow && context.core.executor.cluster.has('release-0.5');
+      beside !== undefined && context.workflow && context.core.executor.cluster.has('branches');
     const step = isNoted ? { ...ref, beside } : ref;
     const args = { queue: context.queue, claim, step, caught, ...own } as Args;
     const isWanted = () =>

@@ -5,7 +5,6 @@ import { dueMsOf } from '../../primitives/queue/key-layout.ts';
 import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/queue/steps.ts';
 import type { Origin } from '../items/derived-ids.ts';
-import { hasLevel } from '../items/level.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Session } from '../runtime/session.ts';
@@ -69,7 +68,8 @@ export function originOf(
   cuts = details.cuts ?? 0,
 ): Origin | undefined {
   const incarnation = incarnationOf(claim.id, details);
-  if (incarnation === undefined || !hasLevel(context.core)) return undefined;
+  if (incarnation === undefined || !context.core.executor.cluster.has('incarnations'))
+    return undefined;
   return {
     timeMs: dueMsOf(incarnation),
     path: ['item', context.queue, incarnation, cuts, place],

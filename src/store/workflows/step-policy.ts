@@ -2,8 +2,14 @@
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { checkNumber, wireCount, wireDuration } from '../check-number.ts';
-import { mayUse } from '../items/level.ts';
-import { checkRetryMs, crashesOf, lenientReader, numberOf, strictly } from '../items/options.ts';
+import {
+  checkRetryMs,
+  crashesOf,
+  lenientReader,
+  numberOf,
+  optionOf,
+  strictly,
+} from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
 /** Options of `run.step()` in a workflow. */
@@ -55,7 +61,10 @@ export function stepPolicyOf(
     (isStrict ? strictly : lenientReader(name))('crashes', options.crashes, crashesOf) ??
     defaults.crashes;
   return {
-    crashes: crashes && mayUse(core, name, 'crashes') ? crashes : 0,
+    crashes:
+      crashes && core.executor.cluster.mayUse('retry-policies', optionOf(name, 'crashes'))
+        ? crashes
+        : 0,
     backoff: defaults.backoff,
     attempts: wireCount(attempts),
     retryMs: wireDuration(retryMs),

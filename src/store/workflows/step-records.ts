@@ -47,14 +47,13 @@ export class StepRecords {
     this.#link = link;
     this.#commands = commands;
     this.#onRead = onRead;
-    this.isCurrent = cluster.has('release-0.5');
-    if (!this.isCurrent) cluster.refreshFeatures();
+    this.isCurrent = cluster.has('branches');
   }
 
   /** Whether the cluster understands the commands and fields that came with workflows. */
   get hasWorkflows(): boolean {
     const { workflow, core } = this.#link.host.context;
-    return workflow !== undefined || core.executor.cluster.has('release-0.4');
+    return workflow !== undefined || core.executor.cluster.has('workflows');
   }
 
   get(ref: StepRef | string): Step | undefined {

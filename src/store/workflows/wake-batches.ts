@@ -3,7 +3,6 @@
  * outcomes at a time, which keeps the total linear. Whatever happens outside the map still wakes it at once.
  */
 import { groupPath, isInside } from '../../primitives/queue/step-record.ts';
-import { hasLevel } from '../items/level.ts';
 import type { Suspension } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
@@ -24,7 +23,11 @@ export function batched(
   }))
     .filter(({ call, steps }) => call.state === 'branching' && steps.length >= recordsMin)
     .sort((a, b) => b.steps.length - a.steps.length);
-  if (until === undefined || widest === undefined || !hasLevel(link.host.context.core))
+  if (
+    until === undefined ||
+    widest === undefined ||
+    !link.host.context.core.executor.cluster.has('wake-batches')
+  )
     return suspension;
   const { call, steps } = widest;
   const { nowMs } = commands;
