@@ -80,7 +80,7 @@ export type {
 export type { TextLogger, WithAnyLogger } from './ports/application-logger.ts';
 export type { BucketCredentials, BucketObject, BucketOptions } from './ports/bucket.ts';
 export type { ItemState } from './primitives/queue/lifecycle.ts';
-export type { SendOutcome } from './primitives/queue/send-or-start.ts';
+export type { SendOutcome } from './primitives/workflow/send-or-start.ts';
 export type { StoreMember } from './store/backends/backend.ts';
 export type {
   Channel,

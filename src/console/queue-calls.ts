@@ -20,8 +20,8 @@ import {
 } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
-import { keyChoices } from '../primitives/queue/step-keys.ts';
-import { isBypass, labelOf, type Step } from '../primitives/queue/step-record.ts';
+import { keyChoices } from '../primitives/workflow/step-keys.ts';
+import { isBypass, labelOf, type Step } from '../primitives/workflow/step-record.ts';
 import { nameOfWire, wireName } from '../store/key-layout.ts';
 import { bytes } from '../store/keys/formats.ts';
 import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-links.ts';

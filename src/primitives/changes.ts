@@ -5,7 +5,6 @@
 
 import type { Behaviour } from '../base/behaviours.ts';
 import { clearExpiry } from './key-expiry.ts';
-import { checkEvents, deliverEvents, eventShape } from './queue/events.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
 import {
   checkPush,
@@ -15,11 +14,12 @@ import {
   pushShape,
   rejectDuplicates,
 } from './queue/push.ts';
-import { splitEvents } from './queue/send-or-start.ts';
 import { eventCopyPrefix, rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
 import { appendMessage, authorizeTopic, messageShape } from './topic.ts';
 import { native, requireBlobs, type View } from './view.ts';
+import { checkEvents, deliverEvents, eventShape } from './workflow/events.ts';
+import { splitEvents } from './workflow/send-or-start.ts';
 
 /** The command's blobs are the values of `puts`, followed by the bodies of `pushes` and `messages`. */
 export const changesShape = is.object({

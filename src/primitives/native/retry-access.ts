@@ -13,10 +13,10 @@ import { acquireLock, authorizeLock, openSession, releaseLock } from '../lock.ts
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { authorizeQueue } from '../queue/open-queue.ts';
 import { pushItem } from '../queue/push-item.ts';
-import { recordResult } from '../queue/steps.ts';
-import { invokeChild } from '../queue/workflow-steps.ts';
 import { authorizeTopic, lastOffset, publish } from '../topic.ts';
 import type { AnyRule, Rule, View } from '../view.ts';
+import { recordResult } from '../workflow/steps.ts';
+import { invokeChild } from '../workflow/workflow-steps.ts';
 
 type Check = (view: View, args: unknown) => void;
 

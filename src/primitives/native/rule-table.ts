@@ -14,8 +14,6 @@ import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
-import { decideRace, markReruns, recordMapList, recordPatch } from '../queue/branch-rules.ts';
-import { cancelOrphan, onParentsTimer } from '../queue/child-links.ts';
 import { onNoticesTimer, subscribeHook, trimNotices } from '../queue/hooks.ts';
 import {
   claimStatus,
@@ -26,24 +24,12 @@ import {
   queueStats,
   whenFinished,
 } from '../queue/inspect.ts';
-import { readJournal } from '../queue/journal-reads.ts';
 import { reportLostClaim } from '../queue/lost-claims.ts';
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
 import { deferRun, whenLaneReady } from '../queue/newer-code.ts';
 import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
-import { completeRun, continueRun } from '../queue/run-endings.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
-import { sendOrStart } from '../queue/send-or-start.ts';
-import {
-  readSteps,
-  recordResult,
-  recordStep,
-  resumeItem,
-  sendEvent,
-  suspendItem,
-  whenStepEnds,
-} from '../queue/steps.ts';
 import { onTicketTimer } from '../queue/tickets.ts';
 import { onStoppingTimer, reportStopping, whenStopped } from '../queue/wind-down.ts';
 import {
@@ -58,6 +44,23 @@ import {
   whenReady,
   whenRegularReady,
 } from '../queue/work.ts';
+import { type TimerKind, timerKinds } from '../records/timers.ts';
+import { followTopic, lastOffset, onTopicTimer, publish, readTopic } from '../topic.ts';
+import type { AnyRule, NativeView } from '../view.ts';
+import { decideRace, markReruns, recordMapList, recordPatch } from '../workflow/branch-rules.ts';
+import { cancelOrphan, onParentsTimer } from '../workflow/child-links.ts';
+import { readJournal } from '../workflow/journal-reads.ts';
+import { completeRun, continueRun } from '../workflow/run-endings.ts';
+import { sendOrStart } from '../workflow/send-or-start.ts';
+import {
+  readSteps,
+  recordResult,
+  recordStep,
+  resumeItem,
+  sendEvent,
+  suspendItem,
+  whenStepEnds,
+} from '../workflow/steps.ts';
 import {
   checkWorkflows,
   failStep,
@@ -65,10 +68,7 @@ import {
   postponeStep,
   startStep,
   stopStep,
-} from '../queue/workflow-steps.ts';
-import { type TimerKind, timerKinds } from '../records/timers.ts';
-import { followTopic, lastOffset, onTopicTimer, publish, readTopic } from '../topic.ts';
-import type { AnyRule, NativeView } from '../view.ts';
+} from '../workflow/workflow-steps.ts';
 import type { WireCall } from './protocol.ts';
 
 const rules: readonly (readonly AnyRule[])[] = [

@@ -1,9 +1,14 @@
 /** What follows when an item has reached a final state: hooks, parents, its successor and retention. */
 
-import { onItemFinished } from './child-links.ts';
-import { deleteStarter, giveBackUnseen } from './inbox.ts';
+import { onItemFinished } from '../workflow/child-links.ts';
+import { deleteStarter, giveBackUnseen } from '../workflow/inbox.ts';
+import {
+  type Runs,
+  startNextRun,
+  startSuccessor,
+  successorForEvents,
+} from '../workflow/next-run.ts';
 import { hasFailedByWaiting } from './lifecycle.ts';
-import { type Runs, startNextRun, startSuccessor, successorForEvents } from './next-run.ts';
 import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
 import type { FinishedState, QueueState, RecordItem } from './queue-state.ts';
 import { applyRetention, type Finished, retain, spareIfNeeded } from './retention.ts';

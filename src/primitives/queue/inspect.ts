@@ -5,15 +5,15 @@ import { type ByteString, endOf, leadingNumber } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { type OptimisticView, rule, type View } from '../view.ts';
-import { journalOf, type Step, type StoredEvent, stepsOf } from './journal.ts';
+import { journalOf, type Step, type StoredEvent, stepsOf } from '../workflow/journal.ts';
+import { retryRunsNoStep } from '../workflow/retry-effect.ts';
+import { abridged } from '../workflow/step-record.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
 import { queueNames, RecordLayout } from './record-layout.ts';
-import { retryRunsNoStep } from './retry-effect.ts';
-import { abridged } from './step-record.ts';
 import { isAttached, type SavedOutcome, savedOutcome } from './tickets.ts';
 
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {

@@ -1,8 +1,8 @@
 /** A worker that outlives its session proves that its items did not crash it. Their attempts stay used. */
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
+import { editJournal, journalOf } from '../workflow/journal.ts';
 import { storedInstance } from './item-texts.ts';
-import { editJournal, journalOf } from './journal.ts';
 import { claimRefShape } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { Claim, RecordItem } from './queue-state.ts';

@@ -6,13 +6,13 @@
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';
+import { checkKeyChoice, checkRewind, resetAttempts, rewind } from '../workflow/rewind.ts';
+import { keyChoices } from '../workflow/step-keys.ts';
 import { itemStates } from './lifecycle.ts';
 import { type HookState, noticeQueueOf, subscriptionKey } from './notices.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { isFinished, type RecordItem, settingsShape } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
-import { checkKeyChoice, checkRewind, resetAttempts, rewind } from './rewind.ts';
-import { keyChoices } from './step-keys.ts';
 
 const itemFields = { queue: is.name, id: is.name, holding: is.optional(fenceShape) };
 const itemShape = is.object(itemFields);

@@ -6,8 +6,8 @@
 import { assert } from '../../base/assert.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
+import { failureText } from '../workflow/journal.ts';
 import { versionShape } from './item-traits.ts';
-import { failureText } from './journal.ts';
 import {
   claimRefShape,
   expiryMessage,

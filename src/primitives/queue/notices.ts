@@ -6,11 +6,11 @@
 import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import { timerKinds } from '../records/timers.ts';
+import { type Items, stepsOf } from '../workflow/journal.ts';
+import { abridged } from '../workflow/step-record.ts';
 import { incarnationOf } from './incarnation.ts';
 import { storedError, storedInstance } from './item-texts.ts';
-import { type Items, stepsOf } from './journal.ts';
 import type { NewItem, RecordItem } from './queue-state.ts';
-import { abridged } from './step-record.ts';
 import { holdNotice } from './stopping.ts';
 
 export const hookStates = ['failed', 'cancelled'] as const;

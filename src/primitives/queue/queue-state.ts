@@ -172,10 +172,10 @@ export interface RecordItem extends Item {
   progress?: string | undefined;
   result?: string | undefined;
   hasSteps?: boolean | undefined;
-  /** See `step-keys.ts`. */
+  /** See `workflow/step-keys.ts`. */
   hasStepKeys?: boolean | undefined;
   hasSuccessor?: boolean | undefined;
-  /** It has received an event of send-or-start. See `inbox.ts`. */
+  /** It has received an event of send-or-start. See `workflow/inbox.ts`. */
   hasStarter?: boolean | undefined;
   /** It has finished, and retention must not delete it. It then has a separate index. */
   isSpared?: boolean | undefined;

@@ -2,7 +2,7 @@
 import { sortable } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
 import { durationMsMax } from '../shape.ts';
-import type { Items } from './journal.ts';
+import type { Items } from '../workflow/journal.ts';
 import type { QueueState, RecordItem } from './queue-state.ts';
 
 type Queue = Pick<Items, 'view' | 'name'>;

@@ -8,14 +8,15 @@ import type { ByteString } from '../byte-string.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
-import { onItemRemoved } from './child-links.ts';
+import { onItemRemoved } from '../workflow/child-links.ts';
+import { deleteStarter } from '../workflow/inbox.ts';
+import { deleteJournal } from '../workflow/journal.ts';
+import { deleteStepKeys } from '../workflow/step-keys.ts';
 import { addClaim, isLost, nextToken, removeClaim, takeUntimed } from './claims.ts';
 import { finishItem } from './finishing.ts';
-import { deleteStarter } from './inbox.ts';
 import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
-import { deleteJournal } from './journal.ts';
 import {
   type ClaimRef,
   type ClaimRequest,
@@ -52,7 +53,6 @@ import { applyRetention } from './retention.ts';
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
-import { deleteStepKeys } from './step-keys.ts';
 import { beginStopping } from './stopping.ts';
 import { delayOf, takeSuccessor } from './successors.ts';
 import { saveOutcome } from './tickets.ts';

@@ -1,8 +1,8 @@
 /** Which finished items a queue keeps. Those that hold work which nothing has handled are spared. */
 import { assert } from '../../base/assert.ts';
 import { leadingNumber } from '../byte-string.ts';
-import { keptEventsOf } from './inbox.ts';
-import type { Items } from './journal.ts';
+import { keptEventsOf } from '../workflow/inbox.ts';
+import type { Items } from '../workflow/journal.ts';
 import { hasFailedByWaiting, needsOtherCode } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import {

@@ -5,7 +5,7 @@
  */
 import type { ByteString } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
-import type { Items } from './journal.ts';
+import type { Items } from '../workflow/journal.ts';
 import type { RecordItem } from './queue-state.ts';
 
 export interface Stopping {

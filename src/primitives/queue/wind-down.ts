@@ -4,8 +4,7 @@ import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
-import { isUnwanted } from './child-links.ts';
-import { resultLengthMax, storedInstance } from './item-texts.ts';
+import { isUnwanted } from '../workflow/child-links.ts';
 import {
   editStep,
   endStep,
@@ -16,13 +15,20 @@ import {
   openSteps,
   pageOut,
   stepCount,
-} from './journal.ts';
+} from '../workflow/journal.ts';
+import {
+  anyRefShape,
+  keyOf,
+  type Step,
+  sizeOfStep,
+  stepRefShape,
+} from '../workflow/step-record.ts';
+import { resultLengthMax, storedInstance } from './item-texts.ts';
 import { type ClaimRef, claimRefShape, type QueueLayout } from './lifecycle.ts';
 import { noticeQueueOf, trimmed } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
-import { anyRefShape, keyOf, type Step, sizeOfStep, stepRefShape } from './step-record.ts';
 import {
   noticeDelayMs,
   type Stopping,

@@ -5,8 +5,9 @@ import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
 import { type NativeView, rule, type View } from '../view.ts';
+import { deadlineShape, markDeadlines } from '../workflow/deadlines.ts';
+import { editJournal, failureSizeMax, type Journal } from '../workflow/journal.ts';
 import { forgetWorker, isLost, markLost, noteWorker, overtimeMs, queuesOf } from './claims.ts';
-import { deadlineShape, markDeadlines } from './deadlines.ts';
 import {
   checkLength,
   diagnosticLengthMax,
@@ -15,7 +16,6 @@ import {
   storedError,
 } from './item-texts.ts';
 import { traitsOf } from './item-traits.ts';
-import { editJournal, failureSizeMax, type Journal } from './journal.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
   type ClaimRef,

@@ -7,7 +7,7 @@
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { write } from '../../primitives/keys.ts';
-import type { ItemEvent } from '../../primitives/queue/events.ts';
+import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import type { EventCommand } from '../runtime/executor.ts';

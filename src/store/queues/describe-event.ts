@@ -1,7 +1,7 @@
 /** Validates an event for a queue item, and converts it to its wire form. */
 import { QuorateError } from '../../base/errors.ts';
-import type { ItemEvent } from '../../primitives/queue/events.ts';
-import { stepResultSizeMax } from '../../primitives/queue/journal.ts';
+import type { ItemEvent } from '../../primitives/workflow/events.ts';
+import { stepResultSizeMax } from '../../primitives/workflow/journal.ts';
 import { idText, nameOf, strictly } from '../items/options.ts';
 import { escaped, wireName } from '../key-layout.ts';
 import { jsonText } from '../keys/formats.ts';

@@ -1,6 +1,7 @@
 /** Logs a failed attempt, and records it in the store. */
-import type { Deadline } from '../../primitives/queue/deadlines.ts';
+
 import { failItem } from '../../primitives/queue/work.ts';
+import type { Deadline } from '../../primitives/workflow/deadlines.ts';
 import { describeFailure } from '../items/failure-text.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { policyOf } from '../items/queue-context.ts';

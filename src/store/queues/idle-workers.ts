@@ -7,8 +7,8 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import type { Push } from '../../primitives/queue/push.ts';
 import { pushItem } from '../../primitives/queue/push-item.ts';
-import { sendOrStart } from '../../primitives/queue/send-or-start.ts';
-import { invokeChild } from '../../primitives/queue/workflow-steps.ts';
+import { sendOrStart } from '../../primitives/workflow/send-or-start.ts';
+import { invokeChild } from '../../primitives/workflow/workflow-steps.ts';
 import type { Sized } from '../runtime/pending-bytes.ts';
 
 export interface PushListener {

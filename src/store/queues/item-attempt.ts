@@ -12,10 +12,10 @@ import {
   type RetryPolicy,
   timeoutMessage,
 } from '../../primitives/queue/lifecycle.ts';
-import { resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
 import type { Ending } from '../../primitives/queue/wind-down.ts';
 import { releaseItem, reportProgress } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
+import { resumeItem, suspendItem } from '../../primitives/workflow/steps.ts';
 import { type ItemRun, isPermanent } from '../items/item-run.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';

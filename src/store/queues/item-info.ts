@@ -2,10 +2,10 @@
 import { ordinary } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { type Described, listQueues, queueStats } from '../../primitives/queue/inspect.ts';
-import { type JournalPart, readJournal } from '../../primitives/queue/journal-reads.ts';
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
-import { keyOf, type Step } from '../../primitives/queue/step-record.ts';
+import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
+import { keyOf, type Step } from '../../primitives/workflow/step-record.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, type Json } from '../keys/formats.ts';

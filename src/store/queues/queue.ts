@@ -11,7 +11,6 @@ import {
 } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { write } from '../../primitives/keys.ts';
-import type { ItemEvent } from '../../primitives/queue/events.ts';
 import { getItem, listItems, type Page } from '../../primitives/queue/inspect.ts';
 import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
 import {
@@ -21,8 +20,9 @@ import {
   purgeableStates,
   retryItem,
 } from '../../primitives/queue/manage.ts';
-import type { SendOutcome } from '../../primitives/queue/send-or-start.ts';
-import { sendEvent } from '../../primitives/queue/steps.ts';
+import type { ItemEvent } from '../../primitives/workflow/events.ts';
+import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
+import { sendEvent } from '../../primitives/workflow/steps.ts';
 import { checkNumber } from '../check-number.ts';
 import type { ItemRun, Jsonified } from '../items/item-run.ts';
 import {

@@ -1,6 +1,6 @@
 /** Turns a call of `workflow.sendOrStart()` into one command, which has both the event and the push. */
 import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
-import { type SendOutcome, sendOrStart } from '../../primitives/queue/send-or-start.ts';
+import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or-start.ts';
 import { type ItemOptions, itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeForCall, type Format } from '../keys/formats.ts';

@@ -1,8 +1,8 @@
 /** Stores a queue's settings before its first push or worker, and holds pushes back in order until then. */
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
-import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
 import type { Rule } from '../../primitives/view.ts';
+import { checkWorkflows } from '../../primitives/workflow/workflow-steps.ts';
 import { optionOf, warnNotNative } from '../items/options.ts';
 import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';

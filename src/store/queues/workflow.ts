@@ -1,7 +1,7 @@
 /** A queue whose steps have their own attempts, and whose failures are recorded. */
 
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
-import type { SendOutcome } from '../../primitives/queue/send-or-start.ts';
+import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import { checkNumber } from '../check-number.ts';
 import type { ItemRun, Jsonified, StepRun } from '../items/item-run.ts';
 import {

@@ -1,6 +1,6 @@
 /** Takes a working call to its next rest: it gathers the facts for `call-moves.ts`, waits, and does the work. */
 import { assert } from '../../base/assert.ts';
-import { isMarker, labelOf, type Step } from '../../primitives/queue/step-record.ts';
+import { isMarker, labelOf, type Step } from '../../primitives/workflow/step-record.ts';
 import type { Call } from './branch.ts';
 import { moveAfterWork, moveOnRecord, moveWhenReady, type Rest } from './call-moves.ts';
 import type { History } from './history.ts';

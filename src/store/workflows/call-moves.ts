@@ -1,6 +1,6 @@
 /** What a working call does next. These functions only decide: `call-driver.ts` acts. */
 import { assert } from '../../base/assert.ts';
-import type { Step, StepRef } from '../../primitives/queue/step-record.ts';
+import type { Step, StepRef } from '../../primitives/workflow/step-record.ts';
 
 /** How a call stops working. */
 export type Rest =

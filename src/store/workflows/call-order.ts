@@ -1,5 +1,5 @@
 /** Tells from a run's records whether one of some calls came after a wait, in the wait's line of code. */
-import { groupPath, groupsOf, type Step } from '../../primitives/queue/step-record.ts';
+import { groupPath, groupsOf, type Step } from '../../primitives/workflow/step-record.ts';
 
 /** The paths of a call's branch and of those around it, outermost first. */
 export const branchesOf = (step: Step): string[] =>

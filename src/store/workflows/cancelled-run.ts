@@ -1,8 +1,8 @@
 /** Tells the store when the code of a cancelled item has stopped, so that hooks and parents can go on. */
 import { CancelController } from '../../base/cancel-signal.ts';
-import { failureText } from '../../primitives/queue/journal.ts';
 import { stoppingMs } from '../../primitives/queue/stopping.ts';
 import { type Ending, type LateStep, reportStopping } from '../../primitives/queue/wind-down.ts';
+import { failureText } from '../../primitives/workflow/journal.ts';
 import { isRejection } from '../runtime/failures.ts';
 import type { StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';

@@ -3,7 +3,7 @@
  * The work may have succeeded, or may still run after a fix, so a `catch` block would compensate
  * wrongly. Such a call never returns, and the run fails.
  */
-import type { Step } from '../../primitives/queue/journal.ts';
+import type { Step } from '../../primitives/workflow/journal.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { wasFatal } from './recorded-failure.ts';
 

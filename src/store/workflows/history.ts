@@ -1,6 +1,6 @@
 /** The recorded calls that this execution has not reached. They show where its code differs from the last. */
 import { QuorateError } from '../../base/errors.ts';
-import { hashOf } from '../../primitives/queue/journal-index.ts';
+import { hashOf } from '../../primitives/workflow/journal-index.ts';
 import {
   groupPath,
   groupsOf,
@@ -9,7 +9,7 @@ import {
   labelOf,
   type Step,
   type StepRef,
-} from '../../primitives/queue/step-record.ts';
+} from '../../primitives/workflow/step-record.ts';
 import type { Branch, Call } from './branch.ts';
 import { branchesOf } from './call-order.ts';
 import type { HostLink } from './step-host.ts';

@@ -3,7 +3,7 @@
  * The end of the run would be too late, because a run can fail without a live worker.
  */
 import { nextSlice } from '../../ports/sleep.ts';
-import { recordMapList } from '../../primitives/queue/branch-rules.ts';
+import { recordMapList } from '../../primitives/workflow/branch-rules.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Call } from './branch.ts';
 import type { MapSlots } from './map-slots.ts';

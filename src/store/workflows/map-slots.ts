@@ -4,8 +4,8 @@
  */
 
 import { parseJson, stringifyJson } from '../../base/json.ts';
-import { journalSizeMax } from '../../primitives/queue/journal.ts';
-import type { MapList } from '../../primitives/queue/step-keys.ts';
+import { journalSizeMax } from '../../primitives/workflow/journal.ts';
+import type { MapList } from '../../primitives/workflow/step-keys.ts';
 import { idHash } from '../items/derived-ids.ts';
 import { textOf } from './item-text.ts';
 

@@ -2,7 +2,7 @@
 
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
-import { groupPath } from '../../primitives/queue/step-record.ts';
+import { groupPath } from '../../primitives/workflow/step-record.ts';
 import { checkNumber } from '../check-number.ts';
 import { numberOf } from '../items/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';

@@ -2,7 +2,7 @@
 
 import { MinHeap } from '../../base/min-heap.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Step } from '../../primitives/queue/journal.ts';
+import type { Step } from '../../primitives/workflow/journal.ts';
 import type { Call, CallState } from './branch.ts';
 
 const isActive = (state: CallState): boolean => state === 'working' || state === 'queued';

@@ -5,8 +5,8 @@
  */
 import { has } from '../../base/prototypes.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
-import { recordPatch } from '../../primitives/queue/branch-rules.ts';
-import { bypassOf, groupsOf, isBypass, type Step } from '../../primitives/queue/step-record.ts';
+import { recordPatch } from '../../primitives/workflow/branch-rules.ts';
+import { bypassOf, groupsOf, isBypass, type Step } from '../../primitives/workflow/step-record.ts';
 import type { Branch } from './branch.ts';
 import type { History } from './history.ts';
 import type { Parts, RunState } from './run-state.ts';

@@ -3,8 +3,8 @@
  * `run.race()` and `run.map()` state what they need, and work without any of it.
  */
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { Deadline } from '../../primitives/queue/deadlines.ts';
-import type { Step, StepRef } from '../../primitives/queue/step-record.ts';
+import type { Deadline } from '../../primitives/workflow/deadlines.ts';
+import type { Step, StepRef } from '../../primitives/workflow/step-record.ts';
 import type { Branch, Call } from './branch.ts';
 
 export interface PromiseRules {

@@ -1,5 +1,5 @@
 /** What a race reports about its losers. It comes from their records, so every replay reports the same. */
-import { keyOf, labelOf, type Step } from '../../primitives/queue/step-record.ts';
+import { keyOf, labelOf, type Step } from '../../primitives/workflow/step-record.ts';
 import { isPermanent, PermanentError } from '../items/item-run.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Json } from '../keys/formats.ts';

@@ -7,9 +7,15 @@ import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { shortLived } from '../../base/short-lived.ts';
-import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/branch-rules.ts';
-import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
 import { whenStopped } from '../../primitives/queue/wind-down.ts';
+import { decideRace, type Loser, losersPerCall } from '../../primitives/workflow/branch-rules.ts';
+import {
+  groupPath,
+  keyOf,
+  labelOf,
+  refOf,
+  type Step,
+} from '../../primitives/workflow/step-record.ts';
 import { escaped } from '../key-layout.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';

@@ -5,7 +5,7 @@
 import { clipText } from '../../base/clip-text.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
-import { failureSizeMax } from '../../primitives/queue/journal.ts';
+import { failureSizeMax } from '../../primitives/workflow/journal.ts';
 import { describeFailure } from '../items/failure-text.ts';
 import { PermanentError } from '../items/item-run.ts';
 import { describeError } from '../runtime/failures.ts';

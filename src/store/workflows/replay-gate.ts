@@ -3,7 +3,7 @@
  * Otherwise an interrupted step would run again although the handler has since compensated for it.
  */
 import type { Clock } from '../../ports/clock.ts';
-import { keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
+import { keyOf, type Step, type StepRef } from '../../primitives/workflow/step-record.ts';
 
 export class ReplayGate {
   readonly #clock: Clock;

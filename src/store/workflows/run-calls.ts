@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { shortLived } from '../../base/short-lived.ts';
-import { recordPatch } from '../../primitives/queue/branch-rules.ts';
+import { recordPatch } from '../../primitives/workflow/branch-rules.ts';
 import type { ItemOptions } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeValue, type Format } from '../keys/formats.ts';

@@ -1,9 +1,10 @@
 /** What a run with steps tells the store when its attempt ends. */
 
-import { failedBranchesSizeMax, markReruns } from '../../primitives/queue/branch-rules.ts';
-import { type Deadline, deadlinesMax } from '../../primitives/queue/deadlines.ts';
-import { eventsMax } from '../../primitives/queue/journal.ts';
-import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
+import { completeItem } from '../../primitives/queue/work.ts';
+import { failedBranchesSizeMax, markReruns } from '../../primitives/workflow/branch-rules.ts';
+import { type Deadline, deadlinesMax } from '../../primitives/workflow/deadlines.ts';
+import { eventsMax } from '../../primitives/workflow/journal.ts';
+import { completeRun, continueRun } from '../../primitives/workflow/run-endings.ts';
 import {
   groupPath,
   holdsEvent,
@@ -11,8 +12,7 @@ import {
   refOf,
   type Step,
   type StepRef,
-} from '../../primitives/queue/step-record.ts';
-import { completeItem } from '../../primitives/queue/work.ts';
+} from '../../primitives/workflow/step-record.ts';
 import { derivedId } from '../items/derived-ids.ts';
 import { escaped } from '../key-layout.ts';
 import { deletingCopies, hasCopy } from '../keys/event-copies.ts';

@@ -3,7 +3,7 @@ import { CancelController } from '../../base/cancel-signal.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
-import { releasedLimits } from '../../primitives/queue/journal.ts';
+import { releasedLimits } from '../../primitives/workflow/journal.ts';
 import { wireDuration } from '../check-number.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';

@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
-import { keyOf, type StepRef } from '../../primitives/queue/step-record.ts';
+import { keyOf, type StepRef } from '../../primitives/workflow/step-record.ts';
 import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';

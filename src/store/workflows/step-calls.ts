@@ -2,16 +2,16 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
-import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
-import { recordResult, recordStep, rivalsMax } from '../../primitives/queue/steps.ts';
 import type { LateStep } from '../../primitives/queue/wind-down.ts';
+import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/workflow/journal.ts';
+import { recordResult, recordStep, rivalsMax } from '../../primitives/workflow/steps.ts';
 import {
   failStep,
   invokeChild,
   postponeStep,
   startStep,
   stopStep,
-} from '../../primitives/queue/workflow-steps.ts';
+} from '../../primitives/workflow/workflow-steps.ts';
 import { wireDuration } from '../check-number.ts';
 import { DerivedIds, type Origin } from '../items/derived-ids.ts';
 import { isPermanent } from '../items/item-run.ts';

@@ -1,9 +1,9 @@
 /** Sends a run's requests to the store. They resolve to undefined if the claim has ended. */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import type { Step } from '../../primitives/queue/journal.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
 import type { Rule } from '../../primitives/view.ts';
+import type { Step } from '../../primitives/workflow/journal.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import type { Call } from './branch.ts';

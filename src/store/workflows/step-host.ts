@@ -3,7 +3,7 @@
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { dueMsOf } from '../../primitives/queue/key-layout.ts';
 import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import type { suspendItem } from '../../primitives/queue/steps.ts';
+import type { suspendItem } from '../../primitives/workflow/steps.ts';
 import type { Origin } from '../items/derived-ids.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';

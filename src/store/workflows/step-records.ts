@@ -1,16 +1,16 @@
 /** A worker's copy of an item's journal. */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import { type JournalPart, readJournal } from '../../primitives/queue/journal-reads.ts';
-import type { StepKeys } from '../../primitives/queue/step-keys.ts';
+import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
+import type { StepKeys } from '../../primitives/workflow/step-keys.ts';
 import {
   groupsOf,
   keyOf,
   type Step,
   type StepRef,
   sizeOfStep,
-} from '../../primitives/queue/step-record.ts';
-import { readSteps, whenStepEnds } from '../../primitives/queue/steps.ts';
+} from '../../primitives/workflow/step-record.ts';
+import { readSteps, whenStepEnds } from '../../primitives/workflow/steps.ts';
 import type { StepCommands } from './step-commands.ts';
 import type { HostLink } from './step-host.ts';
 

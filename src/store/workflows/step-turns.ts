@@ -1,8 +1,9 @@
 /** The last attempt of a step that has crashed runs alone in its run, so that a poison step fails no other. */
-import { failureText } from '../../primitives/queue/journal.ts';
-import type { JournalPart } from '../../primitives/queue/journal-reads.ts';
+
 import { crashMessage } from '../../primitives/queue/lifecycle.ts';
-import type { Step } from '../../primitives/queue/step-record.ts';
+import { failureText } from '../../primitives/workflow/journal.ts';
+import type { JournalPart } from '../../primitives/workflow/journal-reads.ts';
+import type { Step } from '../../primitives/workflow/step-record.ts';
 import type { Call } from './branch.ts';
 import type { StepPolicy } from './step-policy.ts';
 

@@ -2,7 +2,7 @@
  * A wide map that does not stay in memory is replayed at every wake-up. So it wakes for a share of its
  * outcomes at a time, which keeps the total linear. Whatever happens outside the map still wakes it at once.
  */
-import { groupPath, isInside } from '../../primitives/queue/step-record.ts';
+import { groupPath, isInside } from '../../primitives/workflow/step-record.ts';
 import type { Suspension } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 

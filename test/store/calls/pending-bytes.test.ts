@@ -4,11 +4,11 @@ import { write } from '../../../src/primitives/keys.ts';
 import { releaseLock } from '../../../src/primitives/lock.ts';
 import { sizeOf } from '../../../src/primitives/native/entry-budget.ts';
 import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
-import { readJournal } from '../../../src/primitives/queue/journal-reads.ts';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
-import { recordStep } from '../../../src/primitives/queue/steps.ts';
 import { completeItem, reportProgress } from '../../../src/primitives/queue/work.ts';
-import { startStep } from '../../../src/primitives/queue/workflow-steps.ts';
+import { readJournal } from '../../../src/primitives/workflow/journal-reads.ts';
+import { recordStep } from '../../../src/primitives/workflow/steps.ts';
+import { startStep } from '../../../src/primitives/workflow/workflow-steps.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import {
   callBytes,

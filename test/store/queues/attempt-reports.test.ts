@@ -1,6 +1,6 @@
 /** How a worker reports results and progress when they are too large, or the report fails. */
 import { expect, it } from 'vitest';
-import { stepResultSizeMax } from '../../../src/primitives/queue/journal.ts';
+import { stepResultSizeMax } from '../../../src/primitives/workflow/journal.ts';
 import { failing, rejects } from '../support/rig.ts';
 import { running } from '../support/workflow-rig.ts';
 

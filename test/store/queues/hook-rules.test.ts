@@ -6,9 +6,9 @@ import { expect, it } from 'vitest';
 import { subscribeHook } from '../../../src/primitives/queue/hooks.ts';
 import { listQueues, queueStats } from '../../../src/primitives/queue/inspect.ts';
 import { cancelItem, discardItem } from '../../../src/primitives/queue/manage.ts';
-import { recordStep } from '../../../src/primitives/queue/steps.ts';
 import { completeItem, failItem, releaseItem } from '../../../src/primitives/queue/work.ts';
 import { decodeRecord } from '../../../src/primitives/records/record-codec.ts';
+import { recordStep } from '../../../src/primitives/workflow/steps.ts';
 import { numbers } from '../support/rig.ts';
 import { body, dayMs, policy, RuleRig, throws } from '../support/rule-rig.ts';
 

@@ -3,17 +3,21 @@
  */
 
 import { hasRelease } from '../../../src/base/features.ts';
-import type { StepRef } from '../../../src/primitives/queue/journal.ts';
 import { cancelItem, retryItem } from '../../../src/primitives/queue/manage.ts';
 import type { Push } from '../../../src/primitives/queue/push.ts';
+import { failItem } from '../../../src/primitives/queue/work.ts';
+import type { StepRef } from '../../../src/primitives/workflow/journal.ts';
 import {
   readSteps,
   recordStep,
   sendEvent,
   suspendItem,
-} from '../../../src/primitives/queue/steps.ts';
-import { failItem } from '../../../src/primitives/queue/work.ts';
-import { failStep, invokeChild, startStep } from '../../../src/primitives/queue/workflow-steps.ts';
+} from '../../../src/primitives/workflow/steps.ts';
+import {
+  failStep,
+  invokeChild,
+  startStep,
+} from '../../../src/primitives/workflow/workflow-steps.ts';
 import { body, policy, RuleRig } from './rule-rig.ts';
 
 type More<Rule extends { run(view: never, args: never, blobs: never): unknown }> = Partial<

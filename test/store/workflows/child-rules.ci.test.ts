@@ -1,9 +1,9 @@
 /** The links between parents and children: who gets an outcome, and who is cancelled with whom. */
 import { expect, it } from 'vitest';
-import { journalSizeMax } from '../../../src/primitives/queue/journal.ts';
 import { discardItem, retryItem } from '../../../src/primitives/queue/manage.ts';
 import { completeItem, failItem } from '../../../src/primitives/queue/work.ts';
-import { stopStep } from '../../../src/primitives/queue/workflow-steps.ts';
+import { journalSizeMax } from '../../../src/primitives/workflow/journal.ts';
+import { stopStep } from '../../../src/primitives/workflow/workflow-steps.ts';
 import { numbers } from '../support/rig.ts';
 import { policy, throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';

@@ -1,7 +1,7 @@
 /** Random programs against a ledger that honours idempotency keys. See `effect-trial.ts`. */
 
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { SendOrStart } from '../../../src/primitives/queue/send-or-start.ts';
+import { SendOrStart } from '../../../src/primitives/workflow/send-or-start.ts';
 import { DerivedIds } from '../../../src/store/items/derived-ids.ts';
 import { MapSlots } from '../../../src/store/workflows/map-slots.ts';
 import { PatchCheck } from '../../../src/store/workflows/patch-check.ts';

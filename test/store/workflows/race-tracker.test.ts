@@ -3,7 +3,7 @@
  * caught failures.
  */
 import { describe, expect, it } from 'vitest';
-import type { StepRef } from '../../../src/primitives/queue/journal.ts';
+import type { StepRef } from '../../../src/primitives/workflow/journal.ts';
 import { RaceTracker, track } from '../../../src/store/workflows/native-promises/race-tracker.ts';
 import { ref } from '../support/step-rig.ts';
 

@@ -1,7 +1,7 @@
 /** When a resumed workflow may start new work. */
 import { expect, it } from 'vitest';
 import type { Clock } from '../../../src/ports/clock.ts';
-import type { Step } from '../../../src/primitives/queue/journal.ts';
+import type { Step } from '../../../src/primitives/workflow/journal.ts';
 import { ReplayGate } from '../../../src/store/workflows/replay-gate.ts';
 import { ref } from '../support/step-rig.ts';
 

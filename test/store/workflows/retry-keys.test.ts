@@ -1,6 +1,6 @@
 /** One idempotency key never covers two effects, whatever a retry cuts. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { readJournal } from '../../../src/primitives/queue/journal-reads.ts';
+import { readJournal } from '../../../src/primitives/workflow/journal-reads.ts';
 import { MapSlots } from '../../../src/store/workflows/map-slots.ts';
 import {
   json,

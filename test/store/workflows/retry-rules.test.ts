@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { discardItem, retryItem } from '../../../src/primitives/queue/manage.ts';
 import { completeItem } from '../../../src/primitives/queue/work.ts';
-import { invokeChild, stopStep } from '../../../src/primitives/queue/workflow-steps.ts';
+import { invokeChild, stopStep } from '../../../src/primitives/workflow/workflow-steps.ts';
 import { throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';
 

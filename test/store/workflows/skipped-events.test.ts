@@ -1,6 +1,6 @@
 /** An event of send-or-start is neither lost nor handled twice if a replay does not reach its wait. */
 import { describe, expect, it } from 'vitest';
-import { eventsMax } from '../../../src/primitives/queue/journal.ts';
+import { eventsMax } from '../../../src/primitives/workflow/journal.ts';
 import { json, type WorkflowRun } from '../../../src/store.ts';
 import { fail, failing, numbers, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';

@@ -5,11 +5,11 @@
 import { describe, expect, it } from 'vitest';
 import { write } from '../../../src/primitives/keys.ts';
 import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
-import { eventsSizeMax, journalSizeMax } from '../../../src/primitives/queue/journal.ts';
 import { crashMessage } from '../../../src/primitives/queue/lifecycle.ts';
 import { discardItem } from '../../../src/primitives/queue/manage.ts';
-import { recordResult, resumeItem, whenStepEnds } from '../../../src/primitives/queue/steps.ts';
 import { releaseItem } from '../../../src/primitives/queue/work.ts';
+import { eventsSizeMax, journalSizeMax } from '../../../src/primitives/workflow/journal.ts';
+import { recordResult, resumeItem, whenStepEnds } from '../../../src/primitives/workflow/steps.ts';
 import { numbers } from '../support/rig.ts';
 import { throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';

@@ -1,7 +1,7 @@
 /** The sleeps and waits in an item's journal: repeating them, waking from them and retrying them. */
 import { describe, expect, it } from 'vitest';
 import { spaceLevels } from '../../../src/primitives/native/machine-view.ts';
-import { resumeItem } from '../../../src/primitives/queue/steps.ts';
+import { resumeItem } from '../../../src/primitives/workflow/steps.ts';
 import { numbers } from '../support/rig.ts';
 import { throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';

@@ -9,7 +9,7 @@
  * turn off V8's fast paths for all promises.
  */
 import { isPlainObject } from '../../../base/type-checks.ts';
-import type { StepRef } from '../../../primitives/queue/journal.ts';
+import type { StepRef } from '../../../primitives/workflow/journal.ts';
 
 /** A round: consecutive calls that began before any of them, or any other call, returned. */
 interface Round {

@@ -11,11 +11,11 @@ import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { type ByteString, toText } from '../byte-string.ts';
+import { resultLengthMax } from '../queue/item-texts.ts';
+import type { ItemState } from '../queue/lifecycle.ts';
+import { journalKey, type QueueState, queueKey, type RecordItem } from '../queue/queue-state.ts';
 import type { NativeView, View } from '../view.ts';
-import { resultLengthMax } from './item-texts.ts';
 import { hashOf, JournalIndex } from './journal-index.ts';
-import type { ItemState } from './lifecycle.ts';
-import { journalKey, type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 import {
   addSize,
   isMarker,

@@ -2,6 +2,8 @@
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
+import { type Item, setFailure } from '../queue/lifecycle.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
 import { cancelChildren } from './child-links.ts';
 import { cutsCompensation } from './compensation.ts';
 import { withoutDeadlines } from './deadlines.ts';
@@ -14,8 +16,6 @@ import {
   rewriteSteps,
   stepsOf,
 } from './journal.ts';
-import { type Item, setFailure } from './lifecycle.ts';
-import type { RecordItem } from './queue-state.ts';
 import { type Cut, cutsOf, rivalTest, stepsFrom, withRivals } from './rewind-cut.ts';
 import { type KeyChoice, noteCut } from './step-keys.ts';
 import { addSize, groupPath, hasSucceeded, holdsEvent, labelOf, type Step } from './step-record.ts';

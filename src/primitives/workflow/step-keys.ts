@@ -5,9 +5,9 @@
 import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, toText } from '../byte-string.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
 import * as is from '../shape.ts';
 import { editJournal, type Items, journalOf } from './journal.ts';
-import type { RecordItem } from './queue-state.ts';
 import {
   groupsOf,
   hasSucceeded,

@@ -4,6 +4,11 @@
  */
 import { assert } from '../../base/assert.ts';
 import { checkFence, fenceShape } from '../fence.ts';
+import { hasFailedByWaiting } from '../queue/lifecycle.ts';
+import { openNativeQueue } from '../queue/open-queue.ts';
+import { checkPush, type Push, push, pushShape } from '../queue/push.ts';
+import { isFinished } from '../queue/queue-state.ts';
+import { RecordLayout } from '../queue/record-layout.ts';
 import * as is from '../shape.ts';
 import { type NativeView, requireBlobs, rule, type View } from '../view.ts';
 import {
@@ -18,12 +23,7 @@ import {
 } from './events.ts';
 import { keptEventsOf, setStarter } from './inbox.ts';
 import { addEventSize } from './journal.ts';
-import { hasFailedByWaiting } from './lifecycle.ts';
-import { openNativeQueue } from './open-queue.ts';
-import { checkPush, type Push, push, pushShape } from './push.ts';
-import { isFinished } from './queue-state.ts';
 import { ReceivedKeys } from './received-keys.ts';
-import { RecordLayout } from './record-layout.ts';
 
 /** What `sendOrStart()` did: it started a run, sent to an existing one, or found its idempotency key used. */
 export type SendOutcome = 'started' | 'sent' | 'repeated';

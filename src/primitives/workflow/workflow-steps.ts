@@ -3,12 +3,26 @@
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
+import { incarnationOf } from '../queue/incarnation.ts';
+import { checkLength, storedInstance } from '../queue/item-texts.ts';
+import { backoffShape } from '../queue/item-traits.ts';
+import {
+  backoffMsOf,
+  claimRefShape,
+  crashMessage,
+  forgive,
+  mayForgive,
+} from '../queue/lifecycle.ts';
+import { noteCall } from '../queue/newer-code.ts';
+import { authorizeQueue, openNativeQueue } from '../queue/open-queue.ts';
+import { checkPush, featureOfTraits, pushShape } from '../queue/push.ts';
+import { isFinished, type RecordItem } from '../queue/queue-state.ts';
+import type { RecordLayout } from '../queue/record-layout.ts';
+import { leavesToRunAlone } from '../queue/suspect-claims.ts';
+import { requireClaim } from '../queue/work.ts';
 import * as is from '../shape.ts';
 import { native, requireBlobs, rule } from '../view.ts';
 import { cancelChildren, linksOf, parentsMax, takeOutcome } from './child-links.ts';
-import { incarnationOf } from './incarnation.ts';
-import { checkLength, storedInstance } from './item-texts.ts';
-import { backoffShape } from './item-traits.ts';
 import {
   checkRoom,
   editStep,
@@ -19,12 +33,6 @@ import {
   type Journal,
   pageOut,
 } from './journal.ts';
-import { backoffMsOf, claimRefShape, crashMessage, forgive, mayForgive } from './lifecycle.ts';
-import { noteCall } from './newer-code.ts';
-import { authorizeQueue, openNativeQueue } from './open-queue.ts';
-import { checkPush, featureOfTraits, pushShape } from './push.ts';
-import { isFinished, type RecordItem } from './queue-state.ts';
-import type { RecordLayout } from './record-layout.ts';
 import { restartChild, startChild } from './start-child.ts';
 import { isRenewed } from './step-keys.ts';
 import {
@@ -36,8 +44,6 @@ import {
   stepRefShape,
 } from './step-record.ts';
 import { copyOf, noteProgress } from './steps.ts';
-import { leavesToRunAlone } from './suspect-claims.ts';
-import { requireClaim } from './work.ts';
 
 const feature = 'workflows';
 

@@ -1,5 +1,11 @@
 /** The store operations behind `run.race()`, `run.map()` and `run.patched()`. */
 import { QuorateError } from '../../base/errors.ts';
+import { claimRefShape } from '../queue/lifecycle.ts';
+import { noteCall } from '../queue/newer-code.ts';
+import { openNativeQueue } from '../queue/open-queue.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
+import type { RecordLayout } from '../queue/record-layout.ts';
+import { requireClaim } from '../queue/work.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { cancelChildren } from './child-links.ts';
@@ -20,11 +26,6 @@ import {
   pageOut,
   type StoredEvent,
 } from './journal.ts';
-import { claimRefShape } from './lifecycle.ts';
-import { noteCall } from './newer-code.ts';
-import { openNativeQueue } from './open-queue.ts';
-import type { RecordItem } from './queue-state.ts';
-import type { RecordLayout } from './record-layout.ts';
 import { rewind } from './rewind.ts';
 import { editStepKeys, type MapList, mapListShape, stepKeysOf } from './step-keys.ts';
 import {
@@ -38,7 +39,6 @@ import {
   stepRefShape,
 } from './step-record.ts';
 import { copyOf } from './steps.ts';
-import { requireClaim } from './work.ts';
 import { openStep } from './workflow-steps.ts';
 
 const feature = 'workflows';

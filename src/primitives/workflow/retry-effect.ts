@@ -1,7 +1,7 @@
 /** Tells an operator in advance that `retry()` would only replay what a failed item has recorded. */
-import { crashMessage, mismatchDetails, timeoutDetails } from './lifecycle.ts';
-import type { RecordItem } from './queue-state.ts';
-import type { RecordLayout } from './record-layout.ts';
+import { crashMessage, mismatchDetails, timeoutDetails } from '../queue/lifecycle.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
+import type { RecordLayout } from '../queue/record-layout.ts';
 import { planRewind } from './rewind.ts';
 
 /** Retrying a parent retries its failed children. With more than these, some step is assumed to run. */

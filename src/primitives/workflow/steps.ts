@@ -4,10 +4,19 @@
  */
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';
+import { storedInstance } from '../queue/item-texts.ts';
+import { claimRefShape, refundAttempt } from '../queue/lifecycle.ts';
+import { noteCall } from '../queue/newer-code.ts';
+import { openNativeQueue } from '../queue/open-queue.ts';
+import { featureOfTraits } from '../queue/push.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
+import type { RecordLayout } from '../queue/record-layout.ts';
+import { clearSuspicion } from '../queue/suspect-claims.ts';
+import { endStopping } from '../queue/wind-down.ts';
+import { requireClaim } from '../queue/work.ts';
 import * as is from '../shape.ts';
 import { rule, type View } from '../view.ts';
 import { deliverEvent, eventFields, eventSize, targetOf } from './events.ts';
-import { storedInstance } from './item-texts.ts';
 import {
   checkRoom,
   closeStep,
@@ -25,12 +34,6 @@ import {
   stepsOf,
   touchStep,
 } from './journal.ts';
-import { claimRefShape, refundAttempt } from './lifecycle.ts';
-import { noteCall } from './newer-code.ts';
-import { openNativeQueue } from './open-queue.ts';
-import { featureOfTraits } from './push.ts';
-import type { RecordItem } from './queue-state.ts';
-import type { RecordLayout } from './record-layout.ts';
 import {
   featureOfRef,
   isMarker,
@@ -42,10 +45,7 @@ import {
   stepRefShape,
   wakeBatchShape,
 } from './step-record.ts';
-import { clearSuspicion } from './suspect-claims.ts';
 import { wakeHandler, wakeMsForUnseen } from './wake-ups.ts';
-import { endStopping } from './wind-down.ts';
-import { requireClaim } from './work.ts';
 
 /** The journal state that a handler needs to resume an item. */
 export interface Recorded {

@@ -5,6 +5,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../byte-string.ts';
+import type { NewItem, RecordItem } from '../queue/queue-state.ts';
+import { delayOf, type StoredPush, storedPush } from '../queue/successors.ts';
 import {
   addEventSize,
   editJournal,
@@ -17,9 +19,7 @@ import {
   stepsOf,
   touchStep,
 } from './journal.ts';
-import type { NewItem, RecordItem } from './queue-state.ts';
 import { holdsEvent, type Step } from './step-record.ts';
-import { delayOf, type StoredPush, storedPush } from './successors.ts';
 
 /** What one run of an id leaves to the next. */
 export interface Inbox {

@@ -6,6 +6,9 @@
 import { assert } from '../../base/assert.ts';
 import { isolateShallow } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
+import { incarnationOf } from '../queue/incarnation.ts';
+import { journalKey, type NewItem, type RecordItem } from '../queue/queue-state.ts';
+import { delayOf, type Successor } from '../queue/successors.ts';
 import {
   fillInbox,
   hasReadEvent,
@@ -15,7 +18,6 @@ import {
   starterOf,
   takeInbox,
 } from './inbox.ts';
-import { incarnationOf } from './incarnation.ts';
 import {
   editJournal,
   type Items,
@@ -24,9 +26,7 @@ import {
   rewriteSteps,
   stepsOf,
 } from './journal.ts';
-import { journalKey, type NewItem, type RecordItem } from './queue-state.ts';
 import { setStepKeys, stepKeysOf } from './step-keys.ts';
-import { delayOf, type Successor } from './successors.ts';
 
 /** The part of `RecordLayout` that adds and deletes items. */
 export interface Runs extends Items {

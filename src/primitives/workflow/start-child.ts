@@ -2,10 +2,10 @@
 
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
+import { type Push, push } from '../queue/push.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
+import type { RecordLayout } from '../queue/record-layout.ts';
 import { editJournal, journalOf, openSteps, stepsOf, touchStep } from './journal.ts';
-import { type Push, push } from './push.ts';
-import type { RecordItem } from './queue-state.ts';
-import type { RecordLayout } from './record-layout.ts';
 import { resetAttempts, rewind } from './rewind.ts';
 import { inheritStepKeys, stepKeysOf } from './step-keys.ts';
 import { hasSucceeded } from './step-record.ts';

@@ -2,9 +2,10 @@
  * Sleeps and timeouts that race a step. When a retry reruns the step, they start again, because one
  * that has expired meanwhile would beat the new attempt at once.
  */
+
+import type { RecordItem } from '../queue/queue-state.ts';
 import * as is from '../shape.ts';
 import { editJournal, findStep, type Items, type Step } from './journal.ts';
-import type { RecordItem } from './queue-state.ts';
 import { plainRefShape, type StepRef } from './step-record.ts';
 
 /** Each can cost a page of the journal to read and write. */

@@ -2,9 +2,11 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
+import { newIncarnation } from '../queue/incarnation.ts';
+import { openNativeQueue } from '../queue/open-queue.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
 import * as is from '../shape.ts';
 import type { View } from '../view.ts';
-import { newIncarnation } from './incarnation.ts';
 import {
   checkRoom,
   editJournal,
@@ -18,8 +20,6 @@ import {
   type StoredEvent,
   touchStep,
 } from './journal.ts';
-import { openNativeQueue } from './open-queue.ts';
-import type { RecordItem } from './queue-state.ts';
 import { ReceivedKeys } from './received-keys.ts';
 import { wakeHandler } from './wake-ups.ts';
 

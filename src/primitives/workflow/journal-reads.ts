@@ -1,12 +1,12 @@
 /** Reads a journal in parts, so that no response blocks the event loop for long. */
 
+import { openNativeQueue } from '../queue/open-queue.ts';
+import { requireClaim } from '../queue/work.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { type Journal, journalOf, readPage, type Step, stepCount } from './journal.ts';
-import { openNativeQueue } from './open-queue.ts';
 import { rejectIfKeysDiffer, type StepKeys, stepKeysOf } from './step-keys.ts';
 import type { Recorded } from './steps.ts';
-import { requireClaim } from './work.ts';
 
 /** A response ends after the page that reaches one of these. */
 const partMax = { steps: 256, size: 512 * 1024 };

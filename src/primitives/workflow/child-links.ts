@@ -4,6 +4,8 @@
  * so the child's retention does not matter.
  */
 import { type ByteString, toText } from '../byte-string.ts';
+import type { ParentLink, RecordItem } from '../queue/queue-state.ts';
+import { stoppedChannel } from '../queue/stopping.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { View } from '../view.ts';
 import {
@@ -18,8 +20,6 @@ import {
   openSteps,
   type Step,
 } from './journal.ts';
-import type { ParentLink, RecordItem } from './queue-state.ts';
-import { stoppedChannel } from './stopping.ts';
 import { wakeHandler } from './wake-ups.ts';
 
 type Outcome = Pick<RecordItem, 'id' | 'state' | 'result' | 'failure' | 'error'>;

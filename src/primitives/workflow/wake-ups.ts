@@ -2,9 +2,10 @@
  * When a suspended run wakes for an outcome. Usually that is at once. A wide map that no worker keeps in
  * memory is replayed at each wake-up, so it suspends with a `WakeBatch`, and collects several outcomes first.
  */
+
+import type { RecordItem } from '../queue/queue-state.ts';
+import { setTimer } from '../queue/queue-timers.ts';
 import { type Items, type Journal, stepsChannel, stepsOf } from './journal.ts';
-import type { RecordItem } from './queue-state.ts';
-import { setTimer } from './queue-timers.ts';
 import { isInside, type Step, type WakeBatch } from './step-record.ts';
 
 /**

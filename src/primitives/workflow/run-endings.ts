@@ -2,11 +2,19 @@
 
 import { crc32c } from '../../base/crc32c.ts';
 import { applyChanges, changesShape } from '../changes.ts';
+import { checkLength, resultLengthMax } from '../queue/item-texts.ts';
+import { traitFields, traitsOf } from '../queue/item-traits.ts';
+import { claimRefShape } from '../queue/lifecycle.ts';
+import { noteCall } from '../queue/newer-code.ts';
+import { openNativeQueue } from '../queue/open-queue.ts';
+import { featureOfTraits } from '../queue/push.ts';
+import type { RecordItem } from '../queue/queue-state.ts';
+import type { RecordLayout } from '../queue/record-layout.ts';
+import { endStopping } from '../queue/wind-down.ts';
+import { completeClaim } from '../queue/work.ts';
 import * as is from '../shape.ts';
 import { requireBlobs, rule } from '../view.ts';
 import { fillInbox, giveBack, hasReadEvent, setStarter, starterOf } from './inbox.ts';
-import { checkLength, resultLengthMax } from './item-texts.ts';
-import { traitFields, traitsOf } from './item-traits.ts';
 import {
   eventOf,
   findStep,
@@ -15,15 +23,7 @@ import {
   type StoredEvent,
   stepsOf,
 } from './journal.ts';
-import { claimRefShape } from './lifecycle.ts';
-import { noteCall } from './newer-code.ts';
-import { openNativeQueue } from './open-queue.ts';
-import { featureOfTraits } from './push.ts';
-import type { RecordItem } from './queue-state.ts';
-import type { RecordLayout } from './record-layout.ts';
 import { holdsEvent, type Step, stepRefShape } from './step-record.ts';
-import { endStopping } from './wind-down.ts';
-import { completeClaim } from './work.ts';
 
 const feature = 'durable steps';
 const since = 'run-endings';
