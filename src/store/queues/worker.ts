@@ -18,7 +18,7 @@ import { CancelWatch } from './cancel-watch.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
 import { expiredText, OldCode } from './old-code.ts';
-import { ReadyWait } from './ready-wait.ts';
+import { untilReady } from './ready-wait.ts';
 import type { Listeners } from './work-options.ts';
 import type { WorkerSignals } from './worker-signals.ts';
 
@@ -49,7 +49,6 @@ export class Worker implements AttemptOwner {
   readonly #attempts = new Set<ItemAttempt>();
   readonly #cancels: CancelWatch;
   readonly #scan: KeyScan;
-  readonly #ready: ReadyWait;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   #handlers = 0;
   /**
@@ -59,8 +58,6 @@ export class Worker implements AttemptOwner {
   #isolation: number = isolations.none;
   /** How strictly the queue's next item must run alone, as one of `isolations`. */
   #needed: number = isolations.none;
-  /** Whether the next claim travels with a push from this store. */
-  #followsPush = false;
   #featureCheckAtMs: number;
   #session: Session | undefined;
   #unlistenSession = (): void => {};
@@ -84,7 +81,6 @@ export class Worker implements AttemptOwner {
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
     this.#scan = new KeyScan(context, quit);
-    this.#ready = new ReadyWait(context, quit, () => this.#idleSlots());
   }
 
   get quitting(): boolean {
@@ -148,14 +144,6 @@ export class Worker implements AttemptOwner {
     return Math.min(this.#concurrency - this.#handlers, claimsMax - this.#attempts.size, claimMax);
   }
 
-  /**
-   * How many items a push from this store may bring. A worker that is running a handler, or whose
-   * application is shutting down, waits for its turn among all replicas instead.
-   */
-  #idleSlots(): number {
-    return this.#handlers > 0 || this.context.core.tasks.isStopping ? 0 : this.#freeSlots();
-  }
-
   async #round(): Promise<void> {
     const { core } = this.context;
     const session =
@@ -184,12 +172,11 @@ export class Worker implements AttemptOwner {
     } else if (suspects !== undefined && isolation === isolations.none) return;
     else if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
     else if (drained && reply.value.cancelled === undefined) await this.#scan.whenReady(reply);
-    else if (drained) this.#followsPush = (await this.#ready.wait()) === 'push';
+    else if (drained) await untilReady(this.context, this.#quit);
   }
 
   #takesTurns(): boolean {
-    const { cluster } = this.context.core.executor;
-    return cluster.has('crash-isolation');
+    return this.context.core.executor.cluster.has('crash-isolation');
   }
 
   /**
@@ -256,16 +243,8 @@ export class Worker implements AttemptOwner {
       fromMs,
     };
     const limits = { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY };
-    const followsPush = this.#followsPush;
-    this.#followsPush = false;
     try {
-      const reply = await new Promise<Reply<Claimed>>((settle, reject) => {
-        // The pushing code continues first, because it may prepare for the item once it has the id.
-        // Scheduling this before it continues lets its next calls share a batch with the handler's.
-        const settleLater = (reply: Reply<Claimed>) => core.clock.endOfTurn(() => settle(reply));
-        const resolve = followsPush ? settleLater : settle;
-        core.executor.send(claimItems, args, limits, [], { resolve, reject });
-      });
+      const reply = await core.executor.run(claimItems, args, limits);
       this.#scan.observe(reply);
       if (reply.value.grants.length > 0 && core.claimFlushes.mayBeNeeded(reply.revision))
         await core.claimFlushes.flush(reply.revision, [session.lost, this.#quit]);
@@ -370,17 +349,11 @@ export class Worker implements AttemptOwner {
       timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => this.#changed());
     return new Promise((resolve) => {
       // Assigned directly to a property, it would stay in memory until a full collection.
-      const onChange = (): void => {
+      this.#onChange = (): void => {
         cancel?.();
         // Wait for the end of the turn, so that one claim refills all slots freed during it.
         clock.endOfTurn(resolve);
       };
-      this.#onChange = onChange;
-      // A handler that ends within the turn frees its slot in time to keep the poll.
-      if (this.#ready.isPolling)
-        clock.endOfTurn(() => {
-          if (this.#onChange === onChange) this.#ready.withdraw();
-        });
     });
   }
 

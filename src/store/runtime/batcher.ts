@@ -96,8 +96,6 @@ export class Batcher {
   readonly #id: string;
   #sequence = 0;
   readonly #queue = new CallQueue();
-  /** Claims go last in their turn, so that they choose among all of its pushes. */
-  readonly #claims: StoreCall[] = [];
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
@@ -123,16 +121,6 @@ export class Batcher {
   }
 
   add(call: StoreCall): void {
-    const follows = call.rule.name === claimItems.name && this.#queue.first !== undefined;
-    if (!follows) this.#enqueue(call);
-    else if (this.#claims.push(call) === 1) this.#init.client.clock.endOfTurn(this.#enqueueClaims);
-  }
-
-  readonly #enqueueClaims = (): void => {
-    for (const claim of this.#claims.splice(0)) this.#enqueue(claim);
-  };
-
-  #enqueue(call: StoreCall): void {
     this.#queue.push(call);
     if (this.#running) this.#pipelineSoon();
     else void this.#run();
@@ -341,7 +329,6 @@ export class Batcher {
   /** Moves the next calls from the queue into a new batch of the window. */
   #take(): Batch | undefined {
     const { cluster } = this.#init;
-    this.#enqueueClaims();
     // Use a quarter of the limit: JSON is measured in characters, which take up to three bytes.
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];

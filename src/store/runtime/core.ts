@@ -7,7 +7,6 @@ import type { Backend } from '../backends/backend.ts';
 import { RetryTurns } from '../keys/retry-turns.ts';
 import { LockWatches } from '../locks/lock-watch.ts';
 import { ClaimSlots } from '../queues/claim-slots.ts';
-import { IdleWorkers } from '../queues/idle-workers.ts';
 import { ItemIds } from '../queues/item-ids.ts';
 import { TopicPacing } from '../topics/pacing.ts';
 import { ClaimFlushes } from './claim-flushes.ts';
@@ -50,7 +49,6 @@ export class Core {
   readonly retryTurns: RetryTurns;
   readonly claimFlushes: ClaimFlushes;
   readonly claimSlots = new ClaimSlots();
-  readonly idleWorkers = new IdleWorkers();
   /**
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
    */
@@ -86,9 +84,7 @@ export class Core {
     this.topicPacing = new TopicPacing(backend.clock);
     this.keyDeliveries = new Lane(backend.clock);
     this.keyListings = new Lane(backend.clock);
-    this.executor = new Executor(this.client, this.sessions, this.pendingBytes, (command) =>
-      this.idleWorkers.notice(command),
-    );
+    this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.claimFlushes = new ClaimFlushes(this.client, this.executor.cluster);
     this.tasks = new TaskTracker(this.client);
     this.tasks.ending.subscribe(() => this.topicPacing.flush());

@@ -45,18 +45,11 @@ export class Executor {
   readonly #queries: Batcher;
   readonly #optimistic: OptimisticExecutor;
   readonly #polls: Polls;
-  readonly #onCommand: (command: StoreCall) => void;
   /** Calls made before the cluster's mode is known. */
   readonly #early = new CallQueue();
   #isConnecting = false;
 
-  /** @param onCommand called right before a native command is queued */
-  constructor(
-    client: RetryingClient,
-    sessions: SessionKeeper,
-    pendingBytes: PendingBytes,
-    onCommand: (command: StoreCall) => void,
-  ) {
+  constructor(client: RetryingClient, sessions: SessionKeeper, pendingBytes: PendingBytes) {
     const cluster = new ClusterMode(client);
     const pending = new PendingCalls(client, pendingBytes);
     const reroute = (calls: readonly StoreCall[]): void => {
@@ -69,7 +62,6 @@ export class Executor {
     this.cluster = cluster;
     this.#client = client;
     this.#pending = pending;
-    this.#onCommand = onCommand;
     this.#commands = new Batcher({ client, pending, cluster, fallBack }, 'commands');
     this.#queries = new Batcher({ client, pending, cluster, fallBack }, 'queries');
     this.#optimistic = new OptimisticExecutor({ client, pending, cluster, sessions, reroute });
@@ -169,10 +161,7 @@ export class Executor {
     } else if (call instanceof Placeholder) call.resolve(noReply);
     else if (mode !== 'native') this.#optimistic.add(call);
     else if (call.rule.query) this.#queries.add(call);
-    else {
-      this.#onCommand(call);
-      this.#commands.add(call);
-    }
+    else this.#commands.add(call);
   }
 
   async #connect(): Promise<void> {

@@ -36,17 +36,17 @@ test.each([
   { concurrency: 5, handlerMs: 20 },
   { version: 2 },
   { isWorkflow: true },
-])('a lone job takes two log entries: %o', async (options) => {
+])('a lone job takes three log entries, and the idle workers take turns: %o', async (options) => {
   const { w, names, queues, ran, entries } = await workers(options);
   const counts: number[] = [];
-  for (const queue of [...queues, ...queues]) {
+  for (let job = 0; job < 6; job++) {
     const before = entries();
-    await w.run(queue.push(null));
+    await w.run(queues[0]!.push(null));
     await w.pass(200);
     counts.push(entries() - before);
   }
-  expect(counts).toEqual([2, 2, 2, 2, 2, 2]);
-  expect(ran).toEqual([...names, ...names]);
+  expect(counts).toEqual([3, 3, 3, 3, 3, 3]);
+  expect(ran.toSorted()).toEqual([...names, ...names].sort());
 });
 
 test('a backlog from one replica spreads over all', async () => {

@@ -350,7 +350,7 @@ it('a push wakes one idle worker, and a second one when the first does not claim
     await t.pass(0);
   }
   t.inject('claim', forever);
-  await t.cluster.open().queue('q').push(1);
+  await t.remote.push(1);
   await t.pass(100);
   expect(t.seen).toEqual([50]);
 });
