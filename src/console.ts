@@ -76,7 +76,7 @@ export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest
 export function consoleListener<Request extends ConsoleRequest = ConsoleRequest>(
   options: ConsoleListenerOptions<Request>,
 ): ConsoleListener<Request> {
-  checkOptions(options, listenerOptionNames, options?.store?.core?.isStrict);
+  checkOptions(options, listenerOptionNames, options?.store?.core?.isStrict === true);
   const { authorize = () => 'none' as const } = options;
   const requests = new WeakMap<HttpExchange, Request>();
   // Authorize the application's original request, which carries its middleware's data.

@@ -216,7 +216,7 @@ async function storeOf(options: QuorateModuleOptions, cancel: AbortController) {
   const { drainMs, graceMs, onStopped, ...given } = options;
   checkNumber('drainMs', drainMs);
   checkNumber('graceMs', graceMs);
-  checkOptions({ onStopped }, { onStopped: 'function' });
+  checkOptions({ onStopped }, { onStopped: 'function' }, false);
   if (isGiven(given)) {
     const store = await given.store;
     if (typeof store?.close !== 'function')
@@ -231,7 +231,7 @@ async function storeOf(options: QuorateModuleOptions, cancel: AbortController) {
 }
 
 function embed(options: Embedded, cancel: AbortController): Promise<Store> {
-  checkOptions({ signal: options.signal }, { signal: 'signal' });
+  checkOptions({ signal: options.signal }, { signal: 'signal' }, false);
   const unlisten = whenFired([options.signal ?? undefined], (reason) => cancel.abort(reason));
   return openStore({ ...options, signal: cancel.signal }).finally(unlisten);
 }

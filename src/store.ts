@@ -395,7 +395,7 @@ export function connectOperator(
   const options = withAdaptedLogger<
     (OperatedServers | OperatedEmbedded) & { readonly logger?: Logger }
   >(given, { takesAny: true });
-  checkOptions(options, { ...operatorOptionNames, logger: true });
+  checkOptions(options, { ...operatorOptionNames, logger: true }, false);
   warnAboutServerAccess(options);
   const ports = portsWith(options.logger);
   if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);

@@ -20,7 +20,7 @@ it.each([
   ['timeout', 'timeoutMs'],
   ['nmae', 'name'],
 ])('rejects %s as a misspelling of %s', (given, meant) => {
-  expect(() => checkOptions({ [given]: 1 }, known)).toThrow(
+  expect(() => checkOptions({ [given]: 1 }, known, false)).toThrow(
     `unknown option \`${given}\`: did you mean \`${meant}\`?`,
   );
 });
@@ -31,11 +31,11 @@ it.each([
   ['a near miss of an option that is also given', { name: 'a', names: ['a', 'b'] }],
   ['a misspelt option that is undefined', { clients: undefined }],
 ])('the check for misspelt options does not throw for %s', (_, given) => {
-  expect(() => checkOptions(given, known)).not.toThrow();
+  expect(() => checkOptions(given, known, false)).not.toThrow();
 });
 
 it.each([null, undefined, 'a', 5])('rejects %s, which is not an options object', (given) => {
-  expect(() => checkOptions(given, known)).toThrow('options must be an object');
+  expect(() => checkOptions(given, known, false)).toThrow('options must be an object');
 });
 
 it.each([
@@ -45,7 +45,7 @@ it.each([
   'warns once, instead of throwing, about the unknown option %s, which is not a misspelling of a released option',
   (name, hint) => {
     warn.mockClear();
-    for (const value of [1, 2]) checkOptions({ [name]: value, logger }, known);
+    for (const value of [1, 2]) checkOptions({ [name]: value, logger }, known, false);
     expect(warn).toHaveBeenCalledExactlyOnceWith(
       {},
       expect.stringContaining(`\`${name}\` is ignored: ${hint}`),
@@ -90,12 +90,12 @@ it.each([
   ['facts', 5, 'facts is 5: it must be an object'],
   ['on', 'dsik', 'on is "dsik": it must be one of memory, disk'],
 ])('rejects the option `%s` when it has the wrongly typed value %s', (name, value, message) => {
-  expect(() => checkOptions({ [name]: value }, kinds)).toThrow(message);
+  expect(() => checkOptions({ [name]: value }, kinds, false)).toThrow(message);
 });
 
 it('accepts values of the right type, and null for the default', () => {
   const { signal } = new AbortController();
   const right = { limit: 5, run: () => {}, signal, list: [], facts: {}, on: 'disk', any: 5 };
-  expect(() => checkOptions(right, kinds)).not.toThrow();
-  expect(() => checkOptions({ limit: null, signal: null }, kinds)).not.toThrow();
+  expect(() => checkOptions(right, kinds, false)).not.toThrow();
+  expect(() => checkOptions({ limit: null, signal: null }, kinds, false)).not.toThrow();
 });

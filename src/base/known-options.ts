@@ -75,7 +75,7 @@ type Given = Readonly<Record<string, unknown>>;
  * @param isStrict rejects every unknown option that has a value
  * @throws QuorateError `invalid-config`
  */
-export function checkOptions(given: unknown, known: OptionTable, isStrict = false): void {
+export function checkOptions(given: unknown, known: OptionTable, isStrict: boolean): void {
   if (!isObject(given)) throw notOptions(given, known);
   const options = given as Given;
   for (const name of Object.keys(options)) {

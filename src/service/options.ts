@@ -60,7 +60,7 @@ export function serviceSettings(options: ServiceOptions): ServiceSettings {
   checkNumber('shutdownDelayMs', shutdownDelayMs, { max: Number.MAX_SAFE_INTEGER });
   checkNumber('drainMs', drainMs);
   checkNumber('graceMs', graceMs);
-  checkOptions({ signal: store.signal }, { signal: 'signal' });
+  checkOptions({ signal: store.signal }, { signal: 'signal' }, false);
   const { bucket, recover, role, leaveTimeoutMs } = store.cluster ?? {};
   checkNumber('cluster.leaveTimeoutMs', leaveTimeoutMs);
   if (bucket && !recover && role !== 'client') {

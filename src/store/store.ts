@@ -16,6 +16,7 @@ import { backupOf } from './backup.ts';
 import { Channel } from './channels/channel.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
 import { closeRemoved, closeStore, drainMsOf, graceMsDefault } from './closing.ts';
+import { CopyingExecutor } from './compat/copying-executor.ts';
 import { Counter } from './counters/counter.ts';
 import {
   type LimitAnswer,
@@ -28,7 +29,6 @@ import { Flushes } from './flush.ts';
 import { healthOf, type StoreHealth } from './health.ts';
 import type { QueueOptions } from './items/options.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
-import { EventCopier } from './keys/event-copier.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
@@ -114,8 +114,13 @@ export class Store extends Keyspace<string> {
     const { pendingBytesMax, strict } = options;
     checkNumber('pendingBytesMax', pendingBytesMax, { min: 1 });
     const given = { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict };
-    const core = new Core(backend, { ...given, leavesCluster: hasCluster(options) });
-    core.executor.eventCopier = new EventCopier(core, options);
+    // Only the options of `openStore()` have it.
+    const { quotaBytes } = options as { quotaBytes?: number };
+    const core = new Core(
+      backend,
+      { ...given, leavesCluster: hasCluster(options) },
+      (core) => new CopyingExecutor(core, quotaBytes),
+    );
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
     this.#closed = new Promise((resolve) => {
@@ -187,7 +192,7 @@ export class Store extends Keyspace<string> {
     work: (leading: Held) => Result | Promise<Result>,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     return lead(this.#core, name, work, options);
   }
 
@@ -292,7 +297,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `invalid-name`, `lock-lost`, `native-store-required`, `timeout`, `aborted`, `closing`
    */
   deleteMachine(name: string, options: WriteOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     return deleteMachine(this.#core, name, options);
   }
 
@@ -336,7 +341,7 @@ export class Store extends Keyspace<string> {
 
   /** Resets a rate limit, for example after a successful login. */
   resetLimit(key: string, options: CallOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     return reset(this.#core, key, options);
   }
 
@@ -479,7 +484,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `native-store-required` on plain etcd, or while a member runs an older release
    */
   async finalize(options: CallOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#core.executor.cluster.finalize(options);
   }
@@ -508,6 +513,7 @@ export class Store extends Keyspace<string> {
     work: (run: ScheduledRun) => unknown,
     options: ScheduleOptions = {},
   ): Schedule {
+    if (this.#core.guard.isInCommand) throw this.#core.guard.fail();
     return new Schedule(this.#core, { name, cron, work }, options);
   }
 
@@ -528,7 +534,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `job-not-scheduled` if no instance schedules the job
    */
   runSchedule(name: string, options: CallOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     return requestRun(this.#core, name, options);
   }
 
@@ -539,7 +545,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `lock-taken` if an instance still schedules it
    */
   deleteSchedule(name: string, options: CallOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     return deleteJob(this.#core, name, options);
   }
 
@@ -616,7 +622,7 @@ export class Store extends Keyspace<string> {
     first: CallOptions | (() => unknown) = {},
     second: CallOptions = {},
   ): Promise<unknown> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     if (first instanceof Promise)
       throw wrongValue('the argument of flush()', first, 'a function or options, not a promise');
     const [write, options] = typeof first === 'function' ? [first, second] : [undefined, first];

@@ -142,3 +142,19 @@ export function sessionKeys(
   if (first !== undefined && first.user !== user) queues.push(first.queue);
   return queues.map((queue) => `${queuePrefix}${ownerOf(queue)}/worker/${lease}`);
 }
+
+const cancelledTokensMax = 32;
+
+/** Retention may delete a cancelled item before its worker asks why the claim has ended. */
+export function noteCancelled(queue: QueueState, { token }: Claim): void {
+  queue.cancelledTokens = [...(queue.cancelledTokens ?? []), token].slice(-cancelledTokensMax);
+}
+
+/** Whether a claim that is no longer valid ended with a cancellation. */
+export function wasCancelled(
+  items: { readonly state: Readonly<QueueState>; find(id: ByteString): RecordItem | undefined },
+  { id, token }: { readonly id: ByteString; readonly token: number },
+): boolean {
+  if (items.state.cancelledTokens?.includes(token)) return true;
+  return (items.find(id)?.state ?? 'cancelled') === 'cancelled';
+}

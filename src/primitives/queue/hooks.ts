@@ -63,7 +63,10 @@ export const subscribeHook = rule({
     const entries = layout.entries(state, itemsAtOnce, backlog.after);
     const due = entries.filter((entry) => entry <= backlog.until);
     for (const entry of due) {
-      const item = layout.get(state, idOfEntry(entry));
+      const item =
+        state === 'failed'
+          ? layout.failed(idOfEntry(entry))
+          : layout.completedOrCancelled(idOfEntry(entry));
       if (item?.state === state && entryOf(item) === entry)
         addNotice(notices, item, layout.bodyOf(item));
       backlog.after = entry;
@@ -113,10 +116,10 @@ export function onNoticesTimer(view: NativeView, name: ByteString): void {
     );
     if (endsMs > view.nowMs) return arm(Math.max(endsMs, view.nowMs + 60_000));
     if (view.isOverBudget) break;
-    const notice = notices.get('waiting', idOfEntry(entry));
+    const notice = notices.unfinished(idOfEntry(entry));
     assert(notice !== undefined, 'each waiting hook call has a record');
     // An older worker has the hook, so the call waits for newer code, and its time starts again.
-    if (notice.isSetAside && view.has('versioned-hooks')) notices.wake(notice);
+    if (notice.isSetAside && view.has('versioned-hooks')) notices.wakeWithNewTurn(notice);
     else notices.remove(notice);
   }
   const { waiting, delayed, running } = notices.state.counts;

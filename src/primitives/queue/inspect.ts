@@ -1,4 +1,5 @@
 /** Queries about queues and their items, for the API, metrics, the console and the CLI. */
+
 import { QuorateError } from '../../base/errors.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { type ByteString, endOf, leadingNumber } from '../byte-string.ts';
@@ -8,6 +9,7 @@ import { type OptimisticView, rule, type View } from '../view.ts';
 import { journalOf, type Step, type StoredEvent, stepsOf } from '../workflow/journal.ts';
 import { retryRunsNoStep } from '../workflow/retry-effect.ts';
 import { abridged } from '../workflow/step-record.ts';
+import { wasCancelled } from './claims.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
@@ -205,7 +207,7 @@ export const claimStatus = rule({
   run(view, { queue, claim }): 'held' | 'cancelled' | 'lost' {
     const layout = openNativeQueue(view, 'read', queue, 'cancel()');
     if (layout.claimed(claim) !== undefined) return 'held';
-    return layout.wasCancelled(claim) ? 'cancelled' : 'lost';
+    return wasCancelled(layout, claim) ? 'cancelled' : 'lost';
   },
 });
 
@@ -213,7 +215,7 @@ export const claimStatus = rule({
 function isPending(layout: RecordLayout, id: ByteString, ticket: number): boolean {
   if (!isAttached(layout.view, layout.name, ticket)) return false;
   // Cancelled items share the table of completed ones.
-  return (layout.get('completed', id) ?? layout.failed(id)) === undefined;
+  return (layout.completedOrCancelled(id) ?? layout.failed(id)) === undefined;
 }
 
 function finishedTotal({ state: { totals } }: RecordLayout): number {

@@ -147,7 +147,7 @@ export class KeyLayout implements QueueLayout<KeyItem> {
     return undefined;
   }
 
-  requeue(item: KeyItem, delayMs: number): void {
+  requeueInTurn(item: KeyItem, delayMs: number): void {
     if (delayMs === 0 && item.workerKey !== undefined) return this.#store(item, item.key);
     const place = placeAt(this.#view.nowMs + delayMs, item.place.slice(dueDigits + 1));
     this.#store(item, `${this.#prefix}waiting/${place}`);

@@ -146,7 +146,7 @@ export interface QueueLayout<Stored extends Item = Item> {
   start(item: Stored, request: ClaimRequest): Grant;
   /** The item, if the claim is still valid. */
   claimed(claim: ClaimRef): Stored | undefined;
-  requeue(item: Stored, delayMs: number): void;
+  requeueInTurn(item: Stored, delayMs: number): void;
   /** @param result JSON */
   complete(item: Stored, result: string | undefined): void;
   fail(item: Stored): void;
@@ -234,7 +234,7 @@ export function failAttempt(
     return true;
   }
   const { retryMs = policy.retryMs, backoff = policy.backoff } = item;
-  layout.requeue(item, backoffMsOf(retryMs, backoff === 'fixed' ? 1 : item.attempts, jitter));
+  layout.requeueInTurn(item, backoffMsOf(retryMs, backoff === 'fixed' ? 1 : item.attempts, jitter));
   return false;
 }
 

@@ -19,7 +19,7 @@ export const reportLostClaim = rule({
   isEssential: () => true,
   run(view, { queue, claim: { id, token } }): null {
     const layout = openNativeQueue(view, 'write', queue, 'queue workers');
-    const item = layout.get('waiting', id);
+    const item = layout.unfinished(id);
     if (item?.claim?.token === token) {
       layout.touch(item);
       item.claim.hasSurvived = true;

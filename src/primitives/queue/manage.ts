@@ -58,7 +58,7 @@ export const retryItem = rule({
     const mayNeedKeys = from !== undefined && keys === undefined && view.has('step-keys');
     if (rewinds && mayNeedKeys) checkKeyChoice(layout, item as RecordItem, from);
     resetAttempts(item);
-    layout.requeue(item, 0);
+    layout.requeueInTurn(item, 0);
     if (rewinds) rewind(layout, item as RecordItem, from, keys);
     return true;
   },
@@ -73,7 +73,7 @@ export const discardItem = rule({
     const layout = openQueue(view, queue);
     checkFence(view, holding);
     const freesAny = layout instanceof RecordLayout && view.has('purging');
-    const item = layout.failed(id) ?? (freesAny ? layout.get('completed', id) : undefined);
+    const item = layout.failed(id) ?? (freesAny ? layout.completedOrCancelled(id) : undefined);
     if (item !== undefined) layout.remove(item);
     return item !== undefined;
   },
@@ -87,7 +87,7 @@ export const cancelItem = rule({
   run(view, { queue, id, holding }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'cancel()');
     checkFence(view, holding);
-    const item = layout.get('waiting', id);
+    const item = layout.unfinished(id);
     if (item !== undefined) layout.move(item, 'cancelled');
     return item !== undefined;
   },
@@ -139,7 +139,7 @@ export const purgeItems = rule({
       else if (item === undefined) layout.removeStaleEntry(state, entry);
       else {
         layout.move(item, 'cancelled');
-        const retained = layout.get('cancelled', item.id);
+        const retained = layout.completedOrCancelled(item.id);
         if (retained !== undefined) layout.remove(retained);
       }
     }

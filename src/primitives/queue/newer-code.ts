@@ -105,7 +105,7 @@ export const deferRun = rule({
     refundAttempt(item);
     refundStart(queue, item.startedMs!);
     if (leftMs > 0) {
-      layout.requeue(
+      layout.requeueInTurn(
         item,
         Math.min(leftMs, deferralMs(view.nowMs - deferredMs, queue.deferred ?? 0, jitter)),
       );

@@ -81,7 +81,7 @@ export function push(view: View, item: Push, body: Uint8Array, pusher: Pusher = 
   const layout = RecordLayout.of(view, item.queue);
   // Check generated ids too: a faulty client could repeat one, which would corrupt the indexes.
   const checksAll = item.chosen || view.has('checked-item-ids');
-  const known = checksAll ? layout.find(item.id) : layout.get('waiting', item.id);
+  const known = checksAll ? layout.find(item.id) : layout.unfinished(item.id);
   if (
     known === undefined &&
     item.chosen &&

@@ -12,7 +12,7 @@ import { onItemRemoved } from '../workflow/child-links.ts';
 import { deleteStarter } from '../workflow/inbox.ts';
 import { deleteJournal } from '../workflow/journal.ts';
 import { deleteStepKeys } from '../workflow/step-keys.ts';
-import { addClaim, isLost, nextToken, removeClaim, takeUntimed } from './claims.ts';
+import { addClaim, isLost, nextToken, noteCancelled, removeClaim, takeUntimed } from './claims.ts';
 import { finishItem } from './finishing.ts';
 import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
@@ -57,8 +57,6 @@ import { beginStopping } from './stopping.ts';
 import { delayOf, takeSuccessor } from './successors.ts';
 import { saveOutcome } from './tickets.ts';
 import { lanesChannel } from './version-lanes.ts';
-
-const cancelledTokensMax = 32;
 
 /** The names of all queues. */
 export const queueNames = (view: NativeView): SortedSet => new SortedSet(view.records, '#queues');
@@ -136,14 +134,23 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   find(id: ByteString): RecordItem | undefined {
     const { completed, cancelled, failed } = this.state.counts;
     return (
-      this.get('waiting', id) ??
-      (completed + cancelled > 0 ? this.get('completed', id) : undefined) ??
-      (failed > 0 ? this.get('failed', id) : undefined)
+      this.unfinished(id) ??
+      (completed + cancelled > 0 ? this.completedOrCancelled(id) : undefined) ??
+      (failed > 0 ? this.failed(id) : undefined)
     );
   }
 
-  /** Finds an item in the table for `state`. All unfinished states share one table. */
-  get(state: ItemState, id: ByteString): RecordItem | undefined {
+  /** An item that is waiting, delayed, running or sleeping. */
+  unfinished(id: ByteString): RecordItem | undefined {
+    return this.#inTableOf('waiting', id);
+  }
+
+  completedOrCancelled(id: ByteString): RecordItem | undefined {
+    return this.#inTableOf('completed', id);
+  }
+
+  /** States share tables, so the item may have another state. */
+  #inTableOf(state: ItemState, id: ByteString): RecordItem | undefined {
     const item = this.#tables[state].get(id);
     if (item !== undefined)
       this.view.charge(id.length + Math.max(0, weightOf(item) - (item.pagedBytes ?? 0)));
@@ -169,7 +176,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** The item of an index entry. Release 0.3 let a push reuse an id, which could leave entries without one. */
   at(state: ItemState, entry: string): RecordItem | undefined {
-    const item = this.get(state, idOfEntry(entry));
+    const item = this.#inTableOf(state, idOfEntry(entry));
     return item?.state === state && entryOf(item) === entry ? item : undefined;
   }
 
@@ -228,13 +235,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   nextRegular(version = 0): RecordItem | undefined {
     const queue = this.state;
     const id = this.#hasRoom(queue) ? this.#order.nextId(queue, version) : undefined;
-    return id === undefined ? undefined : this.get('waiting', id);
+    return id === undefined ? undefined : this.unfinished(id);
   }
 
   firstSuspect(skipsFullGroups = false, version = 0): RecordItem | undefined {
     return this.#order.firstSuspect(
       this.state,
-      (id) => this.get('waiting', id),
+      (id) => this.unfinished(id),
       skipsFullGroups,
       version,
     );
@@ -277,7 +284,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   claimed({ id, token }: Pick<ClaimRef, 'id' | 'token'>): RecordItem | undefined {
-    const item = this.get('running', id);
+    const item = this.unfinished(id);
     return item?.claim?.token === token && !isLost(this.state, item.claim) ? item : undefined;
   }
 
@@ -309,13 +316,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     );
   }
 
-  requeue(item: RecordItem, delayMs: number): void {
+  /** Without a delay, an unfinished item keeps its place, ahead of those that were pushed after it. */
+  requeueInTurn(item: RecordItem, delayMs: number): void {
     if (delayMs > 0) this.move(item, 'delayed', delayMs);
     else this.move(item, 'waiting');
   }
 
   /** Makes an item due. It starts after those that were due before, except within its group. */
-  wake(item: RecordItem): void {
+  wakeWithNewTurn(item: RecordItem): void {
     const takesNewTurn = item.group === undefined && this.view.has('due-order');
     this.move(item, 'waiting', undefined, takesNewTurn);
   }
@@ -332,18 +340,12 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   failed(id: ByteString): RecordItem | undefined {
-    return this.get('failed', id);
-  }
-
-  /** Whether a claim that is no longer valid ended with a cancellation. */
-  wasCancelled({ id, token }: ClaimRef): boolean {
-    if (this.state.cancelledTokens?.includes(token)) return true;
-    return (this.find(id)?.state ?? 'cancelled') === 'cancelled';
+    return this.#inTableOf('failed', id);
   }
 
   /** Deletes the finished item that an index entry stands for. */
   removeEntry(state: FinishedState, entry: string): void {
-    const item = this.get(state, idOfEntry(entry));
+    const item = this.#inTableOf(state, idOfEntry(entry));
     if (!this.view.has('checked-item-ids') || (item?.state === state && entryOf(item) === entry))
       return this.remove(item!);
     // Release 0.3 let a push reuse a finished item's id, which left this entry behind.
@@ -387,10 +389,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { nowMs, isFull } = this.view;
     const queue = this.#edit();
     const from = this.#tables[item.state];
-    if (state === 'cancelled' && item.claim !== undefined && this.view.has('cancel-notices')) {
-      const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
-      queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
-    }
+    if (state === 'cancelled' && item.claim !== undefined && this.view.has('cancel-notices'))
+      noteCancelled(queue, item.claim);
     if (state === 'cancelled' && item.claim) beginStopping(this, item);
     if (item.deferredMs !== undefined && (item.claim || isFinished(state)))
       setDeferred(queue, item, undefined);

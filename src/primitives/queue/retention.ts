@@ -53,7 +53,9 @@ export function retain(
       ? item.keepFailed === false && !needsOtherCode(item)
       : item.keepCompleted === false;
   if (isDropped) queue.hasDropped = true;
-  if (isDropped && items.get(state, item.id) === item) items.remove(item);
+  const stored = () =>
+    state === 'failed' ? items.failed(item.id) : items.completedOrCancelled(item.id);
+  if (isDropped && stored() === item) items.remove(item);
   applyRetention(items, queue, state);
   const isGone = isDropped || (queue.counts[state] === 0 && hasOwnRetention(queue));
   if (isGone && !item.tickets && view.has('result-tickets') && ownerOf(name) === name)

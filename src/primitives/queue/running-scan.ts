@@ -16,7 +16,7 @@ interface RunningItems {
   readonly name: ByteString;
   entries(state: 'running', limit: number, after: string): string[];
   at(state: 'running', entry: string): RecordItem | undefined;
-  get(state: 'running', id: ByteString): RecordItem | undefined;
+  unfinished(id: ByteString): RecordItem | undefined;
 }
 
 /** The time at which a scan started, followed by the last index entry that it visited. */
@@ -38,8 +38,7 @@ export function scanRunning(
   if (!view.has('work-budget')) {
     // Release 0.3 read all items first, and failed at an entry whose item was gone.
     const entries = layout.entries('running', Number.POSITIVE_INFINITY, after);
-    for (const item of entries.map((entry) => layout.get('running', idOfEntry(entry))))
-      visit(item!);
+    for (const item of entries.map((entry) => layout.unfinished(idOfEntry(entry)))) visit(item!);
     return undefined;
   }
   for (;;) {

@@ -92,6 +92,6 @@ export function leavesToRunAlone(layout: RecordLayout, item: RecordItem): boolea
   if (trial?.isAlone || graceMs === undefined) return false;
   refundAttempt(item);
   isolateNextStart(item);
-  layout.requeue(item, 0);
+  layout.requeueInTurn(item, 0);
   return true;
 }

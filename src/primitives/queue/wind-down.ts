@@ -1,4 +1,5 @@
 /** How the worker of a cancelled item reports that its code has stopped. See `stopping.ts`. */
+
 import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import { timerKinds } from '../records/timers.ts';
@@ -23,6 +24,7 @@ import {
   sizeOfStep,
   stepRefShape,
 } from '../workflow/step-record.ts';
+import { delayReasonOf } from './delay-reason.ts';
 import { resultLengthMax, storedInstance } from './item-texts.ts';
 import { type ClaimRef, claimRefShape, type QueueLayout } from './lifecycle.ts';
 import { noticeQueueOf, trimmed } from './notices.ts';
@@ -115,7 +117,7 @@ export function onStoppingTimer(layout: RecordLayout, subject: ByteString): void
     return void endStopping(layout, { id, token: stopping.token }, 'unknown');
   view.timers.arm(stopping, untilMs, timerKinds.stopping, subject);
   const held = heldNotice(layout, stopping);
-  held?.notices.requeue(held.notice, noticeDelayMs);
+  held?.notices.requeueInTurn(held.notice, noticeDelayMs);
 }
 
 /**
@@ -138,9 +140,9 @@ export const whenStopped = rule({
       for (const each of tree.values()) {
         const layout = first.sibling(each.queue);
         if (first.view.records.get(stoppingKey(each.queue, each.id)) !== undefined) return null;
-        const unfinished = layout.get('waiting', each.id);
+        const unfinished = layout.unfinished(each.id);
         if (unfinished !== undefined && isUnwanted(layout, unfinished)) return null;
-        const item = layout.get('cancelled', each.id);
+        const item = layout.completedOrCancelled(each.id);
         if (item?.isOrphan !== true) continue;
         const own = item.stop?.ending ?? null;
         if (each === child) ending = own;
@@ -161,15 +163,16 @@ function editStopping({ view, name }: RecordLayout, { id, token }: ClaimRef): St
 }
 
 function cancelledItem(layout: RecordLayout, { id, token }: ClaimRef): RecordItem | undefined {
-  const item = layout.get('cancelled', id);
+  const item = layout.completedOrCancelled(id);
   return item?.state === 'cancelled' && item.stop?.token === token ? item : undefined;
 }
 
 function heldNotice(layout: RecordLayout, { notice: id }: Stopping) {
   if (id === undefined) return undefined;
   const notices = layout.sibling(noticeQueueOf(layout.name, 'cancelled'));
-  const notice = notices.get('waiting', id);
-  return notice?.state === 'delayed' && notice.attempts === 0 ? { notices, notice } : undefined;
+  const notice = notices.unfinished(id);
+  const isHeld = notice && delayReasonOf(notices.name, notice, undefined) === 'held-hook-call';
+  return isHeld ? { notices, notice } : undefined;
 }
 
 function isRecorded(step: Partial<Step> | null): boolean {
@@ -182,7 +185,7 @@ function releaseNotice(layout: RecordLayout, stopping: Stopping, late: readonly 
   stopping.notice = undefined;
   if (held === undefined) return;
   const { notices, notice } = held;
-  if (late.length === 0) return notices.wake(notice);
+  if (late.length === 0) return notices.wakeWithNewTurn(notice);
   const { value, body } = decodeRecord(notices.bodyOf(notice)!);
   // A client with write access can replace a notice with anything.
   const copy: { steps?: unknown } = { ...Object(value) };

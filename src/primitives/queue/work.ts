@@ -7,7 +7,15 @@ import * as is from '../shape.ts';
 import { type NativeView, rule, type View } from '../view.ts';
 import { deadlineShape, markDeadlines } from '../workflow/deadlines.ts';
 import { editJournal, failureSizeMax, type Journal } from '../workflow/journal.ts';
-import { forgetWorker, isLost, markLost, noteWorker, overtimeMs, queuesOf } from './claims.ts';
+import {
+  forgetWorker,
+  isLost,
+  markLost,
+  noteWorker,
+  overtimeMs,
+  queuesOf,
+  wasCancelled,
+} from './claims.ts';
 import {
   checkLength,
   diagnosticLengthMax,
@@ -287,7 +295,7 @@ export const releaseItem = rule({
     if (item === undefined) return endStopping(layout, claim, 'stopped');
     refundAttempt(item);
     if (delayMs > 0) item.crashes = undefined;
-    layout.requeue(item, delayMs);
+    layout.requeueInTurn(item, delayMs);
     yieldToSuccessor(layout, item as RecordItem);
     return null;
   },
@@ -363,7 +371,7 @@ export function requireClaim(layout: RecordLayout, claim: ClaimRef): RecordItem 
   throw new QuorateError(
     'lock-lost',
     `this worker no longer holds item "${toText(claim.id)}": it was cancelled, timed out or lost with the session`,
-    { details: { cancelled: layout.wasCancelled(claim) } },
+    { details: { cancelled: wasCancelled(layout, claim) } },
   );
 }
 
@@ -372,12 +380,12 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   const [queue, ...id] = subject.split('/');
   const layout = RecordLayout.of(view, queue!);
   // Release 0.3 could migrate an item whose id has a slash.
-  const item = layout.get('waiting', view.has('checked-item-ids') ? id.join('/') : id[0]!)!;
+  const item = layout.unfinished(view.has('checked-item-ids') ? id.join('/') : id[0]!)!;
   // Release 0.3 could overwrite an item with another of the same id, which left its timer behind.
   if (item === undefined && view.has('checked-item-ids')) return;
   // The next claim decides whether it has waited too long.
   if (item.isSetAside) return layout.reindex(item, {});
-  if (item.claim === undefined) return layout.wake(item);
+  if (item.claim === undefined) return layout.wakeWithNewTurn(item);
   if (isLost(layout.state, item.claim)) return requeueLost(layout, item);
   const leftMs = overtimeMs(view, item);
   if (leftMs > 0) return layout.timeOutIn(item, leftMs);
@@ -420,7 +428,7 @@ function requeueLost(layout: RecordLayout, item: RecordItem): void {
     const company = companyOf(view, workerOf(layout.state, claim.lease)!, claim);
     if (suspect(item, company, view.nowMs) && lost !== undefined) lost.isExcused = true;
   }
-  layout.requeue(item, 0);
+  layout.requeueInTurn(item, 0);
   if (view.has('lost-claim-reports')) noteLostClaim(layout, item, claim);
 }
 

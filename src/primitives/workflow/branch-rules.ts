@@ -121,7 +121,7 @@ function stopLosers(
     if (holdsEvent(step)) taken.push(step);
     step.lostIn ??= race;
     if (isPending && step.child !== undefined) {
-      const child = layout.sibling(step.child.queue).get('waiting', step.child.id);
+      const child = layout.sibling(step.child.queue).unfinished(step.child.id);
       const isOwn = child?.parents?.some((link) => link.isOwner && link.id === item.id);
       if (isOwn && (child!.state === 'running' || child!.crashes)) step.effect = 'unknown';
       orphans.push(copyOf(step));

@@ -86,7 +86,7 @@ export function cancelChildren(
 export function cancelOrphan(children: Items, subject: ByteString): void {
   const [, childId, queue, ...id] = subject.split('/');
   children.view.notify(stoppedChannel);
-  const child = children.get('waiting', childId!);
+  const child = children.unfinished(childId!);
   if (child?.parents === undefined) return;
   const { parents } = child;
   const isLinked = parents.some((link) => link.queue === queue && link.id === id.join('/'));
@@ -116,7 +116,7 @@ function waiterOf(
   link: ParentLink,
 ): { readonly items: Items; readonly parent: RecordItem; readonly step: Step } | undefined {
   const items = children.sibling(link.queue);
-  const parent = items.get('waiting', link.id) ?? items.get('failed', link.id);
+  const parent = items.unfinished(link.id) ?? items.failed(link.id);
   const step = parent && findStep(items, parent, { kind: 'step', ...link.step });
   const isWaiting =
     step?.child?.queue === children.name &&
@@ -203,7 +203,7 @@ function notifySome(children: Items, left: Unnotified): boolean {
 /** Leaves the result with a parent that saw a failure, because the child may be gone by its retry. */
 function leaveResult(children: Items, child: Outcome, link: ParentLink): void {
   const items = children.sibling(link.queue);
-  const parent = items.get('waiting', link.id) ?? items.get('failed', link.id);
+  const parent = items.unfinished(link.id) ?? items.failed(link.id);
   if (parent === undefined) return;
   const ref = { kind: 'step', ...link.step } as const;
   const { child: known, failure } = findStep(items, parent, ref) ?? {};

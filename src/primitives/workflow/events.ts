@@ -39,7 +39,7 @@ export type ItemEvent = is.Infer<typeof eventShape>;
 export function targetOf(view: View, event: ItemEvent, received = new ReceivedKeys([event])) {
   const { queue, id } = event;
   const layout = openNativeQueue(view, 'write', queue, 'send()');
-  const item = layout.get('waiting', id) ?? layout.failed(id);
+  const item = layout.unfinished(id) ?? layout.failed(id);
   const isRepeat = item !== undefined && hasReceived(layout, item, event, received);
   return { layout, item, isRepeat };
 }

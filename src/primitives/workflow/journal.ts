@@ -121,9 +121,11 @@ export interface Journal {
 export interface Items {
   readonly view: NativeView;
   readonly name: ByteString;
-  get(state: ItemState, id: ByteString): RecordItem | undefined;
+  unfinished(id: ByteString): RecordItem | undefined;
+  completedOrCancelled(id: ByteString): RecordItem | undefined;
+  failed(id: ByteString): RecordItem | undefined;
   touch(item: RecordItem): void;
-  wake(item: RecordItem): void;
+  wakeWithNewTurn(item: RecordItem): void;
   move(item: RecordItem, state: ItemState): void;
   sibling(name: ByteString): Items;
 }

@@ -143,7 +143,7 @@ function originOf(layout: RecordLayout, item: RecordItem): Journal['origin'] {
 
 /** The item, if this claim suspended it and no worker has started it since. */
 function suspendedBy(layout: RecordLayout, { id, token }: { id: string; token: number }) {
-  const item = layout.get('waiting', id);
+  const item = layout.unfinished(id);
   if (item === undefined || item.state === 'running') return undefined;
   const { suspended } = journalOf(layout, item) ?? {};
   return suspended?.token === token && suspended.startedMs === item.startedMs ? item : undefined;

@@ -84,7 +84,7 @@ function resume(children: RecordLayout, child: RecordItem): void {
   child.isOrphan = undefined;
   if (child.stop !== undefined) child.stop = undefined;
   resetAttempts(child);
-  children.requeue(child, 0);
+  children.requeueInTurn(child, 0);
   rewind(children, child, undefined);
   if (!isOrphan || !child.hasChildren) return;
   // Its own children were cancelled with it, so it must invoke them again.

@@ -255,7 +255,7 @@ export const suspendItem = rule({
     // An item in backoff is `delayed`, not `sleeping`, so it keeps its place in an ordered group.
     if (wakeMs > view.nowMs)
       layout.move(item, backsOff ? 'delayed' : 'sleeping', wakeMs - view.nowMs);
-    else layout.wake(item);
+    else layout.wakeWithNewTurn(item);
     journal.backoffMs = backsOff ? item.timerMs : undefined;
     return null;
   },
@@ -272,7 +272,7 @@ export const resumeItem = rule({
   isEssential: () => true,
   run(view, { queue, id, lingerMs }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
-    const item = layout.get('waiting', id);
+    const item = layout.unfinished(id);
     if (item === undefined) return null;
     const journal = editJournal(layout, item);
     journal.lingerMs = Math.max(journal.lingerMs ?? 0, lingerMs);

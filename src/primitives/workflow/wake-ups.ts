@@ -3,6 +3,7 @@
  * memory is replayed at each wake-up, so it suspends with a `WakeBatch`, and collects several outcomes first.
  */
 
+import { delayReasonOf } from '../queue/delay-reason.ts';
 import type { RecordItem } from '../queue/queue-state.ts';
 import { setTimer } from '../queue/queue-timers.ts';
 import { type Items, type Journal, stepsChannel, stepsOf } from './journal.ts';
@@ -14,12 +15,12 @@ import { isInside, type Step, type WakeBatch } from './step-record.ts';
  */
 export function wakeHandler(items: Items, item: RecordItem, journal: Journal, step?: Step): void {
   if (item.state === 'running') return items.view.notify(stepsChannel(items.name, item.id));
-  const isSuspended = item.state === 'sleeping' || isInStepBackoff(item, journal);
+  const isSuspended = item.state === 'sleeping' || isInStepBackoff(items, item, journal);
   if (!isSuspended) return;
   const batch = unfilledBatch(journal);
   const canWait = batch !== undefined && step !== undefined && isInside(step, batch.map);
   if (canWait) wakeWithin(items, item, journal, batch.delayMs);
-  else items.wake(item);
+  else items.wakeWithNewTurn(item);
 }
 
 /** When a run wakes that suspends without the outcomes after `seen`. 0 means at once. */
@@ -36,9 +37,8 @@ export function wakeMsForUnseen(
   return canWait ? items.view.nowMs + batch.delayMs : 0;
 }
 
-/** An item is also `delayed` before its start and in its own backoff, which no outcome shortens. */
-function isInStepBackoff({ state, timerMs }: RecordItem, { backoffMs }: Journal): boolean {
-  return state === 'delayed' && backoffMs !== undefined && backoffMs === timerMs;
+function isInStepBackoff({ name }: Items, item: RecordItem, journal: Journal): boolean {
+  return delayReasonOf(name, item, journal) === 'step-backoff';
 }
 
 /** The run's batch, while it has fewer outcomes than it waits for. */
@@ -49,7 +49,7 @@ function unfilledBatch({ batch, ended }: Journal): WakeBatch | undefined {
 /** Brings the item's timer forward, unless it fires soon enough. */
 function wakeWithin(items: Items, item: RecordItem, journal: Journal, delayMs: number): void {
   if (item.timerMs !== undefined && item.timerMs <= items.view.nowMs + delayMs) return;
-  const wasInBackoff = isInStepBackoff(item, journal);
+  const wasInBackoff = isInStepBackoff(items, item, journal);
   setTimer(items, item, delayMs);
   if (wasInBackoff) journal.backoffMs = item.timerMs;
 }

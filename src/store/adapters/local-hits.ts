@@ -42,7 +42,7 @@ export function localTuningOf(
         warnOnce(`the option \`${name}\` is ignored without \`local: true\``);
     return undefined;
   }
-  checkOptions(tuning, tuningNames);
+  checkOptions(tuning, tuningNames, false);
   checkTuning(tuning);
   return tuning;
 }

@@ -63,7 +63,7 @@ export class Channel<Value, Given = Value> {
    *   `version-mismatch` while a member runs 0.5 or older, `access-denied`, `timeout`, `aborted`, `closing`
    */
   async publish(value: Given, options: CallOptions = noOptions): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptions(options, callOptionNames, this.#core.isStrict);
     const body = encodeValue(this.#format, value);
     const earlier = this.#encoding;

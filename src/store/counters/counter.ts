@@ -25,7 +25,7 @@ export class Counter {
    * @throws QuorateError `out-of-range` if the sum would exceed ±(2^53 − 1); nothing is added then
    */
   add(by = 1, options: CallOptions = {}): Promise<number> {
-    return this.#core.pendingBytes.guard('plain', () => {
+    return this.#core.startCall('plain', () => {
       checkInteger(by);
       checkOptions(options, callOptionNames, this.#core.isStrict);
       return this.#core.executor.runFor('value', addToCounter, [this.#key, by], options);
@@ -40,7 +40,7 @@ export class Counter {
 
   /** Sets the counter to an integer. */
   async set(value: number, options: CallOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkInteger(value);
     checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#core.executor.run(setCounter, [this.#key, value], options);

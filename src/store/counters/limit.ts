@@ -58,7 +58,7 @@ export function limit(
   key: string,
   options: LimitOptions | QuotaOptions,
 ): Promise<LimitAnswer> {
-  return core.pendingBytes.guard('plain', () => {
+  return core.startCall('plain', () => {
     // Earlier releases ignored `resetAt` beside `perMs`, so there it remains an unknown option.
     const hasLength = options?.perMs !== undefined;
     checkOptions(options, hasLength ? limitOptionNames : quotaOptionNames, core.isStrict);

@@ -123,7 +123,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** Returns the value, or undefined if the key does not exist. */
   get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
-    return this.#core.pendingBytes.guard('plain', () => {
+    return this.#core.startCall('plain', () => {
       checkOptions(options, callOptionNames, this.#core.isStrict);
       const at = this.#ranges.wireKey(key);
       if (needsRange(at)) return this.entry(key, options).then((entry) => entry?.value);
@@ -151,7 +151,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** Writes a key. @returns the revision of the write */
   put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
-    return this.#core.pendingBytes.guard('value', () => {
+    return this.#core.startCall('value', () => {
       checkOptions(options, putOptionNames, this.#core.isStrict);
       const at = this.#ranges.written(key);
       const changes = putOf(at, options);
@@ -167,7 +167,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** Deletes a key. It also works in a full store. @returns whether the key existed */
   delete(key: Key, options: WriteOptions = {}): Promise<boolean> {
-    return this.#core.pendingBytes.guard('plain', () => {
+    return this.#core.startCall('plain', () => {
       checkOptions(options, writeOptionNames, this.#core.isStrict);
       const at = this.#ranges.written(key);
       const args = { changes: { deletes: [at] }, exists: at, holding: fenceOf(options.holding) };
@@ -180,7 +180,7 @@ export class Keyspace<Value, Given = Value> {
    * @throws QuorateError `invalid-config` for an unknown option, which would widen the range
    */
   async deleteAll(options: KeyRange & WriteOptions = {}): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptionsStrictly(options, { ...keyRangeNames, ...writeOptionNames });
     const { client, executor } = this.#core;
     const holding = fenceOf(options.holding);
@@ -232,7 +232,7 @@ export class Keyspace<Value, Given = Value> {
     change: CompareAndSet<Value, Given>,
     options: PutOptions = {},
   ): Promise<boolean> {
-    return this.#core.pendingBytes.during('compareAndSet', () =>
+    return this.#core.startOperation('compareAndSet', () =>
       compareAndSet(this.#core, this, key, change, options),
     );
   }
@@ -259,7 +259,7 @@ export class Keyspace<Value, Given = Value> {
     work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
     options: WriteOptions = {},
   ): Promise<Result> {
-    return this.#core.pendingBytes.during('transaction', () => {
+    return this.#core.startOperation('transaction', () => {
       checkOptions(options, writeOptionNames, this.#core.isStrict);
       return transact(this.#core, this.part(), work, options);
     });

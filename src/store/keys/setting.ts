@@ -85,7 +85,7 @@ export class Setting<Value, Given = Value> {
 
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   set(value: Given, options: WriteOptions = {}): Promise<void> {
-    return this.#core.pendingBytes.guard('value', () => {
+    return this.#core.startCall('value', () => {
       checkOptions(options, writeOptionNames, this.#core.isStrict);
       return whenEncoded(encodeValue(this.#format, value), (bytes) => this.#write(bytes, options));
     });

@@ -68,7 +68,7 @@ export class Cache<Value, Given = Value> {
     load: (context: { readonly signal: AbortSignal }) => Given | Promise<Given>,
     options: GetOrSetOptions = noOptions,
   ): Promise<Value> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptions(options, getOptionNames, this.#core.isStrict);
     if (typeof key !== 'string') throw wrongValue('the key', key, 'a string');
     if (typeof load !== 'function') throw wrongValue('the loader', load, 'a function');
@@ -91,7 +91,7 @@ export class Cache<Value, Given = Value> {
    * @throws QuorateError `timeout`, `aborted`, `closing`, `no-space`
    */
   async invalidate(which: Invalidation, options: CallOptions = noOptions): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     // An ignored `key` or `tag` would leave stale values.
     checkOptions(which, invalidationNames, true);
     checkOptions(options, callOptionNames, this.#core.isStrict);
@@ -102,7 +102,7 @@ export class Cache<Value, Given = Value> {
 
   /** Like `invalidate()`, for all values. */
   async clear(options: CallOptions = noOptions): Promise<void> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#values.invalidate(undefined, options);
   }

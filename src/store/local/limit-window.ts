@@ -224,7 +224,7 @@ export class LimitWindow {
     try {
       const timeoutMs = Math.max(0, this.endsMs - core.clock.wallMs()) + policy.waitMs + 1;
       const quota = { cost, points, timeoutMs, resetAt: new Date(this.endsMs) };
-      const { allowed, used } = await core.pendingBytes.guard('plain', () =>
+      const { allowed, used } = await core.startCall('plain', () =>
         takeUntil(core, () => this.#prefix + wireName(key), quota),
       );
       if (allowed) acknowledge(count, cost);

@@ -99,7 +99,7 @@ export class Limiter {
    * @throws QuorateError `out-of-range`, `invalid-name`, `closing`
    */
   async take(key: string, options: TakeOptions = noOptions): Promise<LimitAnswer> {
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptions(options, takeOptionNames, this.#core.isStrict);
     const { cost = 1 } = options;
     if (!Number.isFinite(cost) || cost < 0) {

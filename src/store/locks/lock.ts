@@ -64,10 +64,11 @@ type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
 
 /** Runs a task that takes a lock for the application. @throws QuorateError `store-overloaded` */
 export function runLockTask<Result>(
-  { pendingBytes, tasks }: Core,
+  { guard, pendingBytes, tasks }: Core,
   kind: 'lock' | 'once',
   task: () => Promise<Result>,
 ): Promise<Result> {
+  if (guard.isInCommand) return guard.dropCall();
   return pendingBytes.reserve(kind) ?? tasks.run(task, false, () => pendingBytes.unreserve(kind));
 }
 

@@ -1,6 +1,3 @@
-/** One call of a command, from its admission to its outcome. */
-import { QuorateError } from '../../base/errors.ts';
-import { shortLived } from '../../base/short-lived.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
 import { refusalFrom } from '../../machine/answer.ts';
 import { thawValue } from '../../machine/frozen-value.ts';
@@ -78,10 +75,10 @@ export class CommandCall extends StoreCall {
   }
 
   /** Only a `Refusal` is a decision. After any other error, a retry with the same key runs again. */
-  #run({ pendingBytes }: Core, batch: Batch, context: CommandRun): Outcome {
+  #run({ guard }: Core, batch: Batch, context: CommandRun): Outcome {
     const { state, handler, input } = this.init;
     const scope: Scope = { copy: batch.copy, batch, fault: undefined };
-    pendingBytes.intercept = shortLived(() => rejectStoreCall(scope));
+    guard.command = scope;
     try {
       const value = state.run(scope, () => handler(state.fields, decodeValue(input[0]), context));
       return { ok: true, value };
@@ -90,20 +87,9 @@ export class CommandCall extends StoreCall {
       if (isDecision) return { ok: false, error };
       throw error;
     } finally {
-      pendingBytes.intercept = undefined;
+      guard.command = undefined;
     }
   }
-}
-
-/**
- * A call that a command starts would be made once per run, even for a refused one, so the command fails.
- * The call never settles: a command cannot await it, and an unhandled rejection would end the process.
- */
-function rejectStoreCall(scope: Scope): Promise<never> {
-  const text =
-    'a command cannot call the store, because it may run several times: use `writes` from its third argument, or make the call before or after the command';
-  scope.fault ??= new QuorateError('read-only', text);
-  return new Promise(() => {});
 }
 
 const encodeKept = (outcome: Outcome): Uint8Array => encodeValue(encodeOutcome(outcome));

@@ -97,7 +97,7 @@ export class StoreMachine<
     this.#queryLane = new Lane(core.clock);
     this.commands = callsFor(commands.keys(), (command, input, options = noOptions) =>
       this.#whileOpen(() =>
-        core.pendingBytes.guard('value', () =>
+        core.startCall('value', () =>
           this.#command(commands.get(command)!, input, options as StoreCommandOptions),
         ),
       ),
@@ -197,7 +197,7 @@ export class StoreMachine<
       // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
       return new Promise((_, reject) => this.#core.clock.endOfTurn(() => reject(error)));
     }
-    if (this.#core.isInCommand) return this.#core.failCommand();
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     this.#pendingCalls++;
     return call().finally(this.#callEnded);
   }
@@ -248,7 +248,7 @@ export class StoreMachine<
     // A local query waits too: one that another query starts must not take over its scope.
     await (options.consistency === 'local'
       ? undefined
-      : this.#core.pendingBytes.guard('plain', () => follower.catchUp({ signal, timeoutMs })));
+      : this.#core.startCall('plain', () => follower.catchUp({ signal, timeoutMs })));
     const run = (): unknown => {
       if (signal?.aborted) throw aborted(signal.reason);
       if (follower.closed.aborted) throw storeClosed();

@@ -145,7 +145,7 @@ export class Queue<Value, Given = Value> {
 
   /** Adds an item. @returns its id @throws QuorateError `item-exists` with `ifExists: 'throw'` */
   push(value: Given, options: PushOptions = noOptions): Promise<string> {
-    return this.#context.core.pendingBytes.guard('value', () =>
+    return this.#context.core.startCall('value', () =>
       tracePush(this.name, () => {
         checkOptions(options, pushOptionNames, this.#isStrict());
         const context = this.#context;
@@ -184,7 +184,7 @@ export class Queue<Value, Given = Value> {
       });
       return this.#pushAll(ids, buffer.encode(), options);
     };
-    return core.pendingBytes.guard('value', () => tracePush(this.name, start));
+    return core.startCall('value', () => tracePush(this.name, start));
   }
 
   /** Used by `writes.push`; it does not push anything by itself. */
@@ -203,7 +203,7 @@ export class Queue<Value, Given = Value> {
     work: (value: Value, run: ItemRun) => unknown,
     options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
-    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     checkOptions(options, workOptionNames, this.#isStrict());
     checkWork(work);
     const { concurrency = 1, signal } = options;
@@ -282,7 +282,7 @@ export class Queue<Value, Given = Value> {
     id: string,
     options: CallOptions = {},
   ): Promise<Jsonified<Result>> {
-    return this.#context.core.pendingBytes.during('result', () => {
+    return this.#context.core.startOperation('result', () => {
       checkOptions(options, callOptionNames, this.#isStrict());
       return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
     });
@@ -355,7 +355,7 @@ export class Queue<Value, Given = Value> {
    * @returns how many were deleted
    */
   async purge(state: Exclude<ItemState, 'running'>, options: WriteOptions = {}): Promise<number> {
-    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     checkOptionsStrictly(options, writeOptionNames);
     if (!purgeableStates.includes(state))
       throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
@@ -380,7 +380,7 @@ export class Queue<Value, Given = Value> {
     event: unknown = null,
     options: SendOptions = {},
   ): Promise<boolean> {
-    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     checkOptions(options, { ...writeOptionNames, idempotencyKey: true }, this.#isStrict());
     const args = {
       ...describeEvent(this.#context.queue, [id, name, event], options),
@@ -394,7 +394,7 @@ export class Queue<Value, Given = Value> {
     event: readonly [id: string, name: string, event: unknown],
     options: Partial<SendOrStartOptions<Given>>,
   ): Promise<SendOutcome> {
-    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     return sendOrStartRun(this.#context, this.#settings, event, options);
   }
 
@@ -445,7 +445,7 @@ export class Queue<Value, Given = Value> {
   }
 
   async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {
-    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     checkOptions(options, writeOptionNames, this.#isStrict());
     const { core, queue } = this.#context;
     await core.executor.run(
@@ -461,16 +461,12 @@ export class Queue<Value, Given = Value> {
     options: WriteOptions,
     more = {},
   ): Promise<boolean> {
-    if (this.#context.core.isInCommand) return this.#context.core.failCommand();
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     checkOptions(options, writeOptionNames, this.#isStrict());
     const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;
-    const { core, queue } = this.#context;
+    const { queue } = this.#context;
     const args = { queue, id: wireName(id), holding: fenceOf(options.holding), ...more };
-    const reply =
-      rule === cancelItem
-        ? this.#settings.afterPush(rule, args, options)
-        : core.executor.run(rule, args, options);
-    return (await reply).value;
+    return (await this.#settings.afterPush(rule, args, options)).value;
   }
 }

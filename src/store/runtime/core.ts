@@ -1,4 +1,5 @@
 /** The services that all primitives of one store share. */
+
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { Lane } from '../../ports/scheduler.ts';
@@ -10,8 +11,9 @@ import { ClaimSlots } from '../queues/claim-slots.ts';
 import { ItemIds } from '../queues/item-ids.ts';
 import { TopicPacing } from '../topics/pacing.ts';
 import { ClaimFlushes } from './claim-flushes.ts';
+import { CommandGuard } from './command-guard.ts';
 import { Executor } from './executor.ts';
-import { PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
+import { type Operation, PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { RetryingClient } from './retrying-client.ts';
 import { SessionKeeper } from './session.ts';
 import { TaskTracker } from './task-tracker.ts';
@@ -37,6 +39,7 @@ export class Core {
   readonly sessionTtlMs: number;
   readonly sessions: SessionKeeper;
   readonly pendingBytes: PendingBytes;
+  readonly guard = new CommandGuard();
   readonly topicPacing: TopicPacing;
   /** For watches. Separate, so that their large values hold up no subscriber. */
   readonly keyDeliveries: Lane;
@@ -63,7 +66,11 @@ export class Core {
   /** The number of handlers that this instance abandoned, by queue. */
   readonly abandonedHandlers = new Map<string, number>();
 
-  constructor(backend: Backend, options: CoreOptions) {
+  constructor(
+    backend: Backend,
+    options: CoreOptions,
+    executorOf = (core: Core) => new Executor(core),
+  ) {
     const {
       instance,
       timeoutMs,
@@ -84,7 +91,7 @@ export class Core {
     this.topicPacing = new TopicPacing(backend.clock);
     this.keyDeliveries = new Lane(backend.clock);
     this.keyListings = new Lane(backend.clock);
-    this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
+    this.executor = executorOf(this);
     this.claimFlushes = new ClaimFlushes(this.client, this.executor.cluster);
     this.tasks = new TaskTracker(this.client);
     this.tasks.ending.subscribe(() => this.topicPacing.flush());
@@ -100,13 +107,15 @@ export class Core {
     return typeof this.#instance === 'function' ? this.#instance() : this.#instance;
   }
 
-  /** Whether a machine's command is running. Each call with an effect checks this, or {@link PendingBytes} does. */
-  get isInCommand(): boolean {
-    return this.pendingBytes.intercept !== undefined;
+  /** Starts a frequent call with an effect. See {@link CommandGuard} and {@link PendingBytes.start}. */
+  startCall<Result>(kind: 'plain' | 'value', start: () => Promise<Result>): Promise<Result> {
+    if (this.guard.isInCommand) return this.guard.dropCall();
+    return this.pendingBytes.start(kind, start);
   }
 
-  /** Fails the running command, and drops the call that it was making. */
-  failCommand(): Promise<never> {
-    return this.pendingBytes.intercept!();
+  /** Like {@link Core.startCall}, for an operation that makes several calls. */
+  startOperation<Result>(kind: Operation, start: () => Promise<Result>): Promise<Result> {
+    if (this.guard.isInCommand) return this.guard.dropCall();
+    return this.pendingBytes.during(kind, start);
   }
 }

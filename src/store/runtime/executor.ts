@@ -5,7 +5,6 @@
  */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import type { Changes } from '../../primitives/changes.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
 import { OptimisticExecutor } from '../etcd/optimistic/optimistic-executor.ts';
 import { Batcher } from './batcher.ts';
@@ -23,22 +22,17 @@ const noBlobs: readonly Uint8Array[] = [];
 const noReply: Reply<null> = { value: null, revision: 0, blobs: noBlobs, nowMs: 0 };
 const attemptMsMax = 7_000;
 
-/** A command whose changes have events. `send` runs it with other changes. */
-export interface EventCommand<Value> {
-  readonly changes: Changes;
-  readonly blobs: readonly Uint8Array[];
-  /** What is left of the caller's limits. */
-  limits(): Limits;
-  send(changes: Changes, blobs: readonly Uint8Array[]): Promise<Reply<Value>>;
-}
-
 /** Holds a command's place among the early calls. It resolves, without being sent, when its turn comes. */
 class Placeholder extends StoreCall {}
 
+export interface ExecutorInit {
+  readonly client: RetryingClient;
+  readonly sessions: SessionKeeper;
+  readonly pendingBytes: PendingBytes;
+}
+
 export class Executor {
   readonly cluster: ClusterMode;
-  /** Takes over such commands from {@link Executor.run}. See `keys/event-copier.ts`. */
-  eventCopier: { run<Value>(command: EventCommand<Value>): Promise<Reply<Value>> } | undefined;
   readonly #client: RetryingClient;
   readonly #pending: PendingCalls;
   readonly #commands: Batcher;
@@ -49,7 +43,7 @@ export class Executor {
   readonly #early = new CallQueue();
   #isConnecting = false;
 
-  constructor(client: RetryingClient, sessions: SessionKeeper, pendingBytes: PendingBytes) {
+  constructor({ client, sessions, pendingBytes }: ExecutorInit) {
     const cluster = new ClusterMode(client);
     const pending = new PendingCalls(client, pendingBytes);
     const reroute = (calls: readonly StoreCall[]): void => {
@@ -78,30 +72,6 @@ export class Executor {
     args: NoInfer<Args>,
     limits: Limits = {},
     blobs: readonly Uint8Array[] = noBlobs,
-  ): Promise<Reply<Value>> {
-    const changes = (args as { changes?: Changes } | null)?.changes;
-    const { eventCopier, cluster } = this;
-    if (changes?.events === undefined || eventCopier === undefined || cluster.has('kept-events'))
-      return this.#run(rule, args, limits, blobs);
-    // Only the cluster's first response tells whether the events need copies.
-    return new Promise((resolve, reject) => {
-      const left = (): Limits => ({
-        signal: limits.signal,
-        timeoutMs: turn.deadlineMs - this.#client.clock.monotonicMs(),
-      });
-      const send: EventCommand<Value>['send'] = (changes, blobs) =>
-        this.#run(rule, { ...args, changes }, left(), blobs);
-      const start = () => resolve(eventCopier.run({ changes, blobs, limits: left, send }));
-      const turn = new Placeholder(rule as AnyRule, args, blobs, { resolve: start, reject });
-      if (this.#pending.track(turn, limits)) this.#route(turn);
-    });
-  }
-
-  #run<Args, Result, Value>(
-    rule: Rule<Args, Result, Value>,
-    args: NoInfer<Args>,
-    limits: Limits,
-    blobs: readonly Uint8Array[],
   ): Promise<Reply<Value>> {
     let receiver!: Receiver<Value>;
     const reply = new Promise<Reply<Value>>((resolve, reject) => {
@@ -134,6 +104,20 @@ export class Executor {
   ): void {
     const call = new StoreCall(rule as AnyRule, args, blobs, receiver);
     if (this.#pending.track(call, limits)) this.#route(call);
+  }
+
+  /**
+   * Calls `proceed` with the call's deadline once the cluster's mode is known. What it sends at once
+   * keeps the place of this call among the others.
+   */
+  protected holdPlace(
+    { rule, args, blobs }: Pick<StoreCall, 'rule' | 'args' | 'blobs'>,
+    limits: Limits,
+    { proceed, reject }: { proceed(deadlineMs: number): void; reject(error: unknown): void },
+  ): void {
+    const resolve = (): void => proceed(place.deadlineMs);
+    const place = new Placeholder(rule, args, blobs, { resolve, reject });
+    if (this.#pending.track(place, limits)) this.#route(place);
   }
 
   /** Enforces the limits of a call that its owner carries out. Returns false if it was rejected. */

@@ -63,7 +63,7 @@ export class PendingBytes {
     transaction: 0,
     compareAndSet: 0,
   };
-  /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
+  /** Calls that have passed {@link PendingBytes.start}, and are still encoding their values. */
   #entering = 0;
   /**
    * All calls rejected in one turn share this error. One each, with its stack, would fill the heap
@@ -74,9 +74,6 @@ export class PendingBytes {
   /** Whether values have stopped fitting in this turn. Further ones are rejected without being encoded. */
   #isFull = false;
   readonly #forValues: Allowance;
-
-  /** Set while a machine's command runs. Takes the place of each call that the command starts. */
-  intercept: (() => Promise<never>) | undefined;
 
   constructor(clock: Clock, max: number) {
     this.#clock = clock;
@@ -95,9 +92,9 @@ export class PendingBytes {
    * @param kind whether the call has a value to encode
    * @param start should not be an async function, whose frame would double the memory of the call
    */
-  guard<Result>(kind: 'plain' | 'value', start: () => Promise<Result>): Promise<Result> {
+  start<Result>(kind: 'plain' | 'value', start: () => Promise<Result>): Promise<Result> {
     try {
-      return this.intercept?.() ?? this.#enter(kind) ?? start();
+      return this.#enter(kind) ?? start();
     } catch (error) {
       return Promise.reject(error);
     }
@@ -105,7 +102,6 @@ export class PendingBytes {
 
   /** Counts an operation until `unreserve`, or returns its rejection. */
   reserve(kind: Operation): Promise<never> | undefined {
-    if (this.intercept !== undefined) return this.intercept();
     // Reject before the operation encodes a value that could not be held.
     const holdsValues = kind === 'transaction' || kind === 'compareAndSet';
     if (holdsValues && this.#excessBytes('values', 0) > headroomBytes) return this.#rejection();

@@ -99,7 +99,7 @@ export class Topic<Value, Given = Value> {
 
   /** Appends a message once a majority has stored it. @returns its offset */
   publish(value: Given, options: CallOptions = {}): Promise<number> {
-    return this.#core.pendingBytes.guard('value', () => {
+    return this.#core.startCall('value', () => {
       checkOptions(options, callOptionNames, this.#core.isStrict);
       return whenEncoded(encodeValue(this.#format, value), (body) => this.append(body, options));
     });

@@ -13,9 +13,9 @@ import {
   type Step,
   type StepRef,
 } from '../../primitives/workflow/step-record.ts';
+import { deletingCopies, hasCopy } from '../compat/event-copies.ts';
 import { derivedId } from '../items/derived-ids.ts';
 import { escaped } from '../key-layout.ts';
-import { deletingCopies, hasCopy } from '../keys/event-copies.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { Reply } from '../runtime/calls.ts';

@@ -9,7 +9,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
 import { holdsEvent, labelOf, type Step } from '../../primitives/workflow/step-record.ts';
-import { encodeCopy, hasCopy, prefixOf } from '../keys/event-copies.ts';
+import { encodeCopy, hasCopy, prefixOf } from '../compat/event-copies.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { CallOrder } from './call-order.ts';
 import type { StepRunner } from './step-runner.ts';

@@ -89,6 +89,6 @@ it.each([
 ])('counts calls that are still encoding: a limit of %i starts %i', async (max, count) => {
   const pending = new PendingBytes(new ManualClock(0), max);
   let started = 0;
-  await Promise.allSettled([1, 2, 3].map(() => pending.guard('value', async () => started++)));
+  await Promise.allSettled([1, 2, 3].map(() => pending.start('value', async () => started++)));
   expect(started).toBe(count);
 });

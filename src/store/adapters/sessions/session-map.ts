@@ -122,7 +122,7 @@ export class SessionMap<Value> extends TtlMap<Value> {
     { replaces, settlesMs }: WriteOptions = {},
   ): Promise<Written | undefined> {
     if (ttlMs <= 0) return void (await this.#texts.delete(key, this.#call));
-    const { executor, pendingBytes, clock } = this.#core;
+    const { executor, clock } = this.#core;
     const endsMs = Math.trunc(clock.wallMs()) + ttlMs;
     const text = jsonText({ value, endsMs, settlesMs });
     const bytes = encoder.encode(text);
@@ -136,8 +136,8 @@ export class SessionMap<Value> extends TtlMap<Value> {
       value: isWritten,
       revision,
       nowMs: repliedMs,
-    } = await pendingBytes
-      .guard('value', () => executor.run(write, args, this.#call, [bytes]))
+    } = await this.#core
+      .startCall('value', () => executor.run(write, args, this.#call, [bytes]))
       .catch(async (error: unknown) => {
         const stored = hasCode(error, 'no-space') ? await this.readEvenIfExpired(key) : undefined;
         if (stored === undefined || !mayBeLogout(stored.seen.text, text)) throw error;

@@ -16,8 +16,8 @@ import { type JournalPart, readJournal } from '../../primitives/workflow/journal
 import { holdsEvent, type Step } from '../../primitives/workflow/step-record.ts';
 import { idHash } from '../items/derived-ids.ts';
 import { nameOfWire, strictText } from '../key-layout.ts';
+import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
-import { jsonBytes } from './formats.ts';
 
 export interface Copy {
   /** With its tag. */

@@ -7,9 +7,8 @@ import type { Reply } from '../runtime/calls.ts';
 import { levelRemedy } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Limits } from '../runtime/deadline.ts';
-import type { EventCommand } from '../runtime/executor.ts';
 import { hasCode, mayBeApplied } from '../runtime/failures.ts';
-import { CopiedCommand, isRejected, tooLarge } from './copied-command.ts';
+import { CopiedCommand, type EventCommand, isRejected, tooLarge } from './copied-command.ts';
 import { CopySpace } from './copy-space.ts';
 import { type Copy, prefixOf, tagged } from './event-copies.ts';
 
@@ -25,10 +24,9 @@ export class EventCopier {
   readonly #quotaBytes: number;
   readonly #spaces = new Map<ByteString, CopySpace>();
 
-  /** @param options those of `openStore()` have the quota */
-  constructor(core: Core, options: object) {
+  constructor(core: Core, quotaBytes = defaultQuotaBytes) {
     this.#core = core;
-    this.#quotaBytes = (options as { quotaBytes?: number }).quotaBytes ?? defaultQuotaBytes;
+    this.#quotaBytes = quotaBytes;
   }
 
   /** @throws QuorateError `access-denied`, `no-space`, or the command's rejection */

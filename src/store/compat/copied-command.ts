@@ -4,15 +4,25 @@
  * 1. If the request is too large, it writes each copy first, on its own.
  * 2. If the request or the inbox has no room for the events' tags, it leaves those out.
  */
+
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { write } from '../../primitives/keys.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import type { EventCommand } from '../runtime/executor.ts';
+import type { Limits } from '../runtime/deadline.ts';
 import { hasCode, mayBeApplied } from '../runtime/failures.ts';
 import { type Copy, copyKeyOf, deleteCopies, encodeCopy } from './event-copies.ts';
+
+/** A command whose changes have events. `send` runs it with other changes. */
+export interface EventCommand<Value> {
+  readonly changes: Changes;
+  readonly blobs: readonly Uint8Array[];
+  /** What is left of the caller's limits. */
+  limits(): Limits;
+  send(changes: Changes, blobs: readonly Uint8Array[]): Promise<Reply<Value>>;
+}
 
 type Write = Pick<EventCommand<unknown>, 'changes' | 'blobs'>;
 
