@@ -2,7 +2,6 @@
  * The replicated machine of the key-value service: the revisioned model, access control in front of
  * it, and the members' URLs, all in one store. The service listens to what is applied.
  */
-
 import { hasBehaviour } from '../base/behaviours.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,3 +1,4 @@
+/** One call of a command, from its admission to its outcome. */
 import type { Outcome } from '../../engine/group/machine.ts';
 import { refusalFrom } from '../../machine/answer.ts';
 import { thawValue } from '../../machine/frozen-value.ts';

@@ -103,6 +103,8 @@ export class EntryGenerator {
       ['outcomes', { queue, ids: [id], tickets: this.#newer(() => [this.#ticket()]) }],
       ['queue-regular-ready', queue],
       ['claim-status', held],
+      ['queue-finished', { queue, known: 0 }],
+      ['workflows', queue],
       ['queue-lane-ready', { queue, version: 1 }],
       ['steps', held],
       ['steps', { ...held, after: this.below(3) }],

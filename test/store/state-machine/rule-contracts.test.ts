@@ -1,0 +1,186 @@
+/**
+ * What every store operation must obey. The fuzzer makes the calls, and each operation is watched while it
+ * runs, so a new one fails here until it is in the generator and keeps each contract.
+ */
+
+import { beforeAll, expect, it } from 'vitest';
+import { releaseOf } from '../../../src/base/behaviours.ts';
+import { allFeatures } from '../../../src/base/features.ts';
+import { type Command, encodeCommand } from '../../../src/kv/command.ts';
+import { KvMachine } from '../../../src/kv/machine.ts';
+import type { AppliedBatch } from '../../../src/primitives/native/batch-runner.ts';
+import { isRejection } from '../../../src/primitives/native/rejections.ts';
+import { authorizeRetry } from '../../../src/primitives/native/retry-access.ts';
+import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
+import type { AnyRule, NativeView } from '../../../src/primitives/view.ts';
+import { LayeredStore } from '../../../src/storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { releasedRules } from '../../compat/released-rules.ts';
+import { EntryGenerator } from '../support/fuzz/generator.ts';
+
+const rules = [...rulesByName.values()];
+const commands = rules.filter(({ query }) => !query).map(({ name }) => name);
+const facts = {
+  succeeded: new Set<string>(),
+  authorized: new Set<string>(),
+  unauthorized: new Set<string>(),
+  requiredSpace: new Set<string>(),
+  changedBeforeRejecting: new Set<string>(),
+  ignoredFence: new Set<string>(),
+  retriedAsRoot: new Set<string>(),
+};
+
+/** A view that reports each check, as with users enabled. */
+function watching(view: NativeView, onCheck: (name: string, args: unknown[]) => void): NativeView {
+  return new Proxy(view, {
+    get(_, name: keyof NativeView) {
+      if (name === 'checksAccess') return true;
+      const value: unknown = view[name];
+      if (typeof value !== 'function') return value;
+      return (...args: unknown[]) => {
+        onCheck(name, args);
+        return value.apply(view, args);
+      };
+    },
+  });
+}
+
+function watch(rule: AnyRule): void {
+  const { name, run } = rule;
+  rule.run = (given, args, blobs) => {
+    const view = given as NativeView;
+    const used = new Set<string>();
+    const watched = watching(view, (method) => used.add(method));
+    const { changes } = view.records;
+    const attempt = (withArgs: unknown) => {
+      try {
+        return run(watched, withArgs, blobs);
+      } catch (error) {
+        if (isRejection(error) && view.records.changes !== changes)
+          facts.changedBeforeRejecting.add(name);
+        throw error;
+      }
+    };
+    if (takesFence(rule, args)) {
+      const stale = { ...Object(args), holding: { key: 'released', token: 1 } };
+      if (!isRejected(() => attempt(stale))) facts.ignoredFence.add(name);
+    }
+    used.clear();
+    const result = attempt(args);
+    facts.succeeded.add(name);
+    const hasEffect = view.records.changes !== changes || used.has('put') || used.has('delete');
+    if (used.has('authorize')) facts.authorized.add(name);
+    else if (hasEffect) facts.unauthorized.add(name);
+    if (used.has('requireSpace')) facts.requiredSpace.add(name);
+    if (!rule.query && needsRootToRetry(rule, args)) facts.retriedAsRoot.add(name);
+    return result;
+  };
+}
+
+function takesFence(rule: AnyRule, args: unknown): boolean {
+  const holding = (fence: unknown) => rule.args({ ...Object(args), holding: fence });
+  return holding({ key: 'k', token: 1 }) && !holding('no fence');
+}
+
+function isRejected(run: () => unknown): boolean {
+  try {
+    run();
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+function needsRootToRetry(rule: AnyRule, args: unknown): boolean {
+  const checks: unknown[][] = [];
+  const authorize = (...check: unknown[]) => checks.push(check);
+  const view = { checksAccess: true, native: true, has: () => true, authorize };
+  authorizeRetry(view as never, rule, args);
+  // The arguments of `delete-range` can name all keys themselves.
+  const isEverything = ([, key, end]: unknown[]) => key === '\0' && end === '\0';
+  return rule.name !== 'delete-range' && checks.some(isEverything);
+}
+
+/** Like the fuzzer's harness, without its costly comparisons. */
+function applyGenerated(seed: number): void {
+  const generator = new EntryGenerator(seed, { amplifying: 0 });
+  const machine = new KvMachine(new LayeredStore(new MemoryOrderedStore(() => {})));
+  let index = 0;
+  const apply = (command: Command) =>
+    machine.apply(encodeCommand(command, undefined), {
+      index: ++index,
+      term: 1,
+      timeMs: 0,
+      features: allFeatures,
+    });
+  for (const action of ['finalize', 'tick'] as const)
+    apply({ type: 'store', action, nowMs: generator.nowMs, space: 0, batch: Uint8Array.of() });
+  while (index < 400) {
+    const command = generator.next(machine.model.revision);
+    const outcome = apply(command);
+    const batch = command.type === 'store' && outcome.ok ? outcome.value : undefined;
+    if (batch !== undefined) generator.observe(batch as AppliedBatch);
+    if (index % 20 === 0) machine.store.query(generator.queries(), undefined, generator.nowMs);
+  }
+}
+
+beforeAll(() => {
+  const originals = rules.map((rule) => [rule, rule.run] as const);
+  for (const rule of rules) watch(rule);
+  try {
+    for (let seed = 1; seed <= 12 && facts.succeeded.size < rules.length; seed++)
+      applyGenerated(seed);
+  } finally {
+    for (const [rule, run] of originals) rule.run = run;
+  }
+});
+
+const sorted = (names: Iterable<string>) => [...names].sort();
+
+it('the fuzzer runs every operation', () => {
+  expect(sorted(facts.succeeded)).toEqual(sorted(rulesByName.keys()));
+});
+
+it('`since` names the release that added an operation, and a new one waits for the next release', () => {
+  const releaseByRule = new Map(
+    Object.entries(releasedRules).flatMap(([release, names]) =>
+      names.map((name) => [name, release]),
+    ),
+  );
+  for (const { name, since } of rules) {
+    const release = releaseOf(since === 'always' ? 'store-commands' : since);
+    if (releaseByRule.has(name)) expect(release, name).toBe(releaseByRule.get(name));
+    else expect(Object.keys(releasedRules), name).not.toContain(release);
+  }
+  expect([...releaseByRule.keys()].filter((name) => !rulesByName.has(name))).toEqual([]);
+});
+
+it('an operation authorizes what it reads or changes', () => {
+  expect(sorted(facts.unauthorized)).toEqual([]);
+  // A session is a lease, which any user may take. `workflows` reads nothing.
+  expect([...rulesByName.keys()].filter((name) => !facts.authorized.has(name))).toEqual([
+    'session',
+    'workflows',
+  ]);
+});
+
+it('a retry needs only the permissions of its own keys', () => {
+  expect(sorted(facts.retriedAsRoot)).toEqual([]);
+});
+
+it('an operation that takes `holding` rejects a stale fence', () => {
+  expect(sorted(facts.ignoredFence)).toEqual([]);
+});
+
+it('a rejected operation has changed no record', () => {
+  expect(sorted(facts.changedBeforeRejecting)).toEqual([]);
+});
+
+it('a command checks for space, unless it frees space or lets work go on in a full store', () => {
+  const freeing = 'cancel delete-range discard limit-reset purge queue-hook-trim unawait unlock';
+  const working = `await claim claim-lost extend fail progress queue-configure queue-hook race release
+    reruns resume retry run-defer session step-stop stopping suspend topic-offset`;
+  expect(sorted(commands.filter((name) => !facts.requiredSpace.has(name)))).toEqual(
+    sorted(`${freeing} ${working}`.split(/\s+/)),
+  );
+});
