@@ -184,7 +184,14 @@ describe("the adapters' tests", () => {
   test.each(sized({ short: ['latest'], full: lines }))('pass on Node %s', options, async (line) => {
     const node = nodeRuntime(project, line).command;
     const results = join(dirname(checkout), `${line}.json`);
-    const env = { QUORATE_TIER: 'ci', QUORATE_NEWEST: '1', QUORATE_TARBALL: project.tarball() };
+    const env = {
+      QUORATE_TIER: 'ci',
+      QUORATE_NEWEST: '1',
+      QUORATE_TARBALL: project.tarball(),
+      // This run's compiled sources would import the pinned libraries.
+      QUORATE_TEST_SOURCES: '',
+      QUORATE_TEST_MODULES: '',
+    };
     const result = await runVitest({ node, root: checkout, files, results, env });
     const causes = result.failures.map(({ test, text }) => `${test}: ${text}`).join('\n');
     expect(result, causes).toMatchObject({ failures: [], skips: [] });
