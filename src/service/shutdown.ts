@@ -11,8 +11,9 @@
  * Invariant: once step 1 has begun, the store closes by its deadline, even if the caller never gets to step 5.
  */
 import { CancelController } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
-import { sleep } from '../ports/sleep.ts';
+import { after, sleep } from '../ports/sleep.ts';
 import type { Store } from '../store/store.ts';
 import { closeAfterMs, type Deadlines } from './deadlines.ts';
 
@@ -99,7 +100,11 @@ export class Shutdown {
     this.#closeAtMs = clock.monotonicMs() + closeAfterMs(deadlines);
     void this.#closeAtDeadline(work);
 
+    const cancelWindDown = after(clock, drainMs / 2, () =>
+      tasks.windDown.begun.fire(new QuorateError('closing', 'the store is closing')),
+    );
     await this.#endsBy(drainEndMs, work.requestsEnded());
+    cancelWindDown();
     const leftMs = Math.max(0, drainEndMs - clock.monotonicMs());
     await this.#endsBy(drainEndMs, Promise.all([tasks.drain(leftMs), work.drain?.()]));
 

@@ -53,6 +53,7 @@ export async function resultOf(
     waiter = { id: wireId, resolve, reject };
   });
   watch.add(waiter);
+  core.tasks.windDown.setAwaited(queue, true);
   try {
     const { state, result, error, stack, errorDetails } = await deadline.for(outcome);
     if (state === undefined)
@@ -79,6 +80,7 @@ export async function resultOf(
   } finally {
     deadline.end();
     if (watch.remove(waiter)) ofStore.delete(queue);
+    core.tasks.windDown.setAwaited(queue, ofStore.has(queue));
   }
 }
 

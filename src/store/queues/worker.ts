@@ -76,7 +76,7 @@ export class Worker implements AttemptOwner {
     this.#concurrency = concurrency;
     this.abandonAfterMs = abandonAfterMs;
     this.#featureCheckAtMs = context.core.clock.monotonicMs() + featureCheckMs;
-    this.isDrainEnding = isDrainEnding;
+    this.isDrainEnding = () => isDrainEnding() || this.#isPaused;
     this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
@@ -91,6 +91,10 @@ export class Worker implements AttemptOwner {
     return this.#stop.aborted;
   }
 
+  get #isPaused(): boolean {
+    return this.context.core.tasks.windDown.pauses(this.context.queue);
+  }
+
   /** Resolves after the quit signal, once every attempt is reported. */
   async run(): Promise<void> {
     const { core, name } = this.context;
@@ -99,6 +103,7 @@ export class Worker implements AttemptOwner {
       this.#changed();
     });
     whenFired([this.#quit], () => this.#changed());
+    const unlistenPause = core.tasks.windDown.onChange(() => this.#changed());
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
     );
@@ -120,6 +125,7 @@ export class Worker implements AttemptOwner {
     this.keptRuns.clear();
     core.workers.delete(isRunning);
     unregister();
+    unlistenPause();
     this.#unlistenSession();
   }
 
@@ -138,7 +144,7 @@ export class Worker implements AttemptOwner {
   }
 
   #freeSlots(): number {
-    if (this.#isolation > isolations.none) return 0;
+    if (this.#isolation > isolations.none || this.#isPaused) return 0;
     // Native commands apply in order, so a claim may follow completions that have not committed yet.
     const claimsMax = this.#concurrency * (this.context.core.executor.cluster.isNative ? 2 : 1);
     return Math.min(this.#concurrency - this.#handlers, claimsMax - this.#attempts.size, claimMax);
@@ -172,7 +178,24 @@ export class Worker implements AttemptOwner {
     } else if (suspects !== undefined && isolation === isolations.none) return;
     else if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
     else if (drained && reply.value.cancelled === undefined) await this.#scan.whenReady(reply);
-    else if (drained) await untilReady(this.context, this.#quit);
+    else if (drained) await this.#untilReady();
+  }
+
+  /** The leader wakes one worker at a time, so one that pauses must end its poll. */
+  async #untilReady(): Promise<void> {
+    if (this.#isPaused) return;
+    const ended = new CancelController();
+    const listeners = [
+      whenFired([this.#quit], (reason) => ended.fire(reason)),
+      this.context.core.tasks.windDown.onChange(() => this.#isPaused && ended.fire(undefined)),
+    ];
+    try {
+      await untilReady(this.context, ended);
+    } catch (error) {
+      if (!ended.aborted) throw error;
+    } finally {
+      for (const unlisten of listeners) unlisten();
+    }
   }
 
   #takesTurns(): boolean {

@@ -1,10 +1,12 @@
 /** Tracks the handlers that the store runs, so that `close()` can stop them and wait for them. */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from './deadline.ts';
 import { hasCode, ownCauseOf } from './failures.ts';
 import { abandoned } from './lock-scopes.ts';
 import type { RetryingClient } from './retrying-client.ts';
+import { WindDown } from './wind-down.ts';
 
 /** @throws QuorateError `invalid-config` */
 export function checkWork(work: unknown): void {
@@ -30,6 +32,7 @@ export class TaskTracker {
   isStopping = false;
   /** When half of the drain has passed, on the monotonic clock. */
   drainHalfwayMs = Number.POSITIVE_INFINITY;
+  readonly windDown = new WindDown();
   readonly #client: RetryingClient;
   #running = 0;
   /** The running tasks that end by themselves once the store drains. */

@@ -62,7 +62,9 @@ export class Schedule {
     const unlisten = whenFired([signal, core.tasks.ending, core.tasks.interrupted], (reason) =>
       this.#ending.abort(reason),
     );
-    const unlistenDrain = whenFired([core.tasks.draining], () => this.#stopIfDrained());
+    const unlistenDrain = whenFired([core.tasks.draining, core.tasks.windDown.begun], () =>
+      this.#stopIfDrained(),
+    );
     const task = {
       action: 'run the schedule of a job',
       fields: { job: name },
@@ -105,8 +107,9 @@ export class Schedule {
   }
 
   #stopIfDrained(): void {
-    const { draining } = this.#core.tasks;
-    if (draining.aborted && !this.#isAttempting) this.#ending.abort(draining.reason);
+    const { draining, windDown } = this.#core.tasks;
+    const stopping = [draining, windDown.begun].find((each) => each.aborted);
+    if (stopping && !this.#isAttempting) this.#ending.abort(stopping.reason);
   }
 
   #register(): void {
