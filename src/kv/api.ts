@@ -37,6 +37,8 @@ export interface Caller {
   readonly user: string;
   /** The auth revision at which the token was issued; 0 means the current one. */
   readonly revision: number;
+  /** Identifies the password that the user had then. @internal */
+  readonly passwordStamp?: string | undefined;
 }
 
 /** The credentials of a request. */
@@ -51,6 +53,8 @@ export interface Credentials {
 export interface CallOptions {
   /** The authenticated caller. Default: anonymous, which is denied if authentication is enabled. */
   readonly caller?: Caller | undefined;
+  /** Identifies a waiting call, if authentication is enabled after it began. @internal */
+  readonly credentials?: Credentials | undefined;
   /** Cancels the call, which then rejects with code `request-canceled`. Default: none. */
   readonly signal?: CancelSignal | undefined;
   /**
@@ -139,6 +143,8 @@ export interface WatchSink {
 export interface WatchStreamOptions {
   /** The authenticated caller. Default: anonymous, which is denied if authentication is enabled. */
   readonly caller?: Caller | undefined;
+  /** Replaces `caller`, and is checked for each new watch. @internal */
+  readonly credentials?: Credentials | undefined;
   /**
    * Ends the stream with `no-leader` after three election timeouts without a leader. Default false.
    */
@@ -227,9 +233,9 @@ export interface Alarm {
 
 export interface AlarmRequest {
   readonly action: 'get' | 'activate' | 'deactivate';
-  /** 0n means this member for `activate`, and any member for `get` and `deactivate`. */
+  /** 0n means any member for `get` and `deactivate`. */
   readonly memberId: bigint;
-  /** Undefined matches any alarm. */
+  /** Undefined matches any alarm, and activates none. */
   readonly alarm: AlarmType | undefined;
 }
 

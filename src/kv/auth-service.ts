@@ -3,7 +3,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import { latin1Bytes } from '../base/latin1.ts';
-import type { AuthCommand } from '../mvcc/auth-rules.ts';
+import { type AuthCommand, ROOT } from '../mvcc/auth-rules.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
@@ -16,39 +16,24 @@ import type {
   Permission,
   UserAddRequest,
 } from './api.ts';
+import type { Logins } from './logins.ts';
 import type { KvMachine } from './machine.ts';
 import { Passwords } from './passwords.ts';
 import type { Proposer } from './proposer.ts';
-import {
-  makeJwt,
-  readJwt,
-  SimpleTokens,
-  simpleTokenIndex,
-  type TokenSigner,
-  tokenSecretLetters,
-} from './tokens.ts';
 
-/** Configures the tokens that are issued after a password login. */
-export interface TokenOptions {
-  /** The token's lifetime in seconds. Default 300. */
-  readonly ttlSeconds?: number | undefined;
-  /** Makes JWTs instead of simple tokens. */
-  readonly signer?: TokenSigner | undefined;
-}
-
-const TTL_SECONDS = 300;
+/** What etcd shows for the role `root`, whatever was granted to it. */
+const allKeys: Permission = {
+  type: 'read-write',
+  key: new Uint8Array(),
+  rangeEnd: Uint8Array.of(0),
+};
 
 export class AuthService implements KvAuth {
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
-  readonly #clock: Clock;
-  readonly #crypto: Crypto;
+  readonly #logins: Logins;
   readonly #logger: Logger;
   readonly #passwords: Passwords;
-  readonly #tokens: SimpleTokens;
-  readonly #signer: TokenSigner | undefined;
-  readonly #ttlSeconds: number;
-  readonly #stop: () => void;
 
   constructor(init: {
     readonly proposer: Proposer;
@@ -56,45 +41,32 @@ export class AuthService implements KvAuth {
     readonly clock: Clock;
     readonly crypto: Crypto;
     readonly logger: Logger;
-    readonly token: TokenOptions;
+    readonly logins: Logins;
     readonly bcrypt?: Bcrypt | undefined;
   }) {
-    const { proposer, machine, clock, crypto, logger, token, bcrypt } = init;
+    const { proposer, machine, clock, crypto, logger, logins, bcrypt } = init;
     this.#proposer = proposer;
     this.#machine = machine;
-    this.#clock = clock;
-    this.#crypto = crypto;
+    this.#logins = logins;
     this.#logger = logger;
     this.#passwords = new Passwords({ crypto, clock, bcrypt });
-    this.#ttlSeconds = token.ttlSeconds ?? TTL_SECONDS;
-    this.#tokens = new SimpleTokens(clock, this.#ttlSeconds);
-    this.#signer = token.signer;
-    this.#stop = machine.onApplied(({ command, index }) => {
-      if (command.type === 'token') {
-        this.#tokens.issued(`${command.secret}.${index}`, command.user);
-      } else if (command.type === 'auth') this.#forget(command.command);
-    });
   }
 
   close(): void {
-    this.#stop();
+    this.#logins.close();
   }
 
   get accessControl(): boolean {
     return this.#machine.rules.enabled;
   }
 
-  identify({ token, certificateName }: Credentials): ReturnType<KvAuth['identify']> {
-    const { rules } = this.#machine;
-    if (!rules.enabled) return undefined;
-    if (token !== undefined && token !== '') return this.#byToken(token);
-    if (certificateName === undefined || certificateName === '') return undefined;
-    return { user: certificateName, revision: rules.revision };
+  identify(credentials: Credentials): ReturnType<KvAuth['identify']> {
+    return this.#logins.identify(credentials);
   }
 
   mayAdminister(caller: Caller | undefined): boolean {
     try {
-      this.#machine.rules.checkAdmin(caller);
+      this.#logins.checkAdmin(caller);
       return true;
     } catch {
       return false;
@@ -131,15 +103,7 @@ export class AuthService implements KvAuth {
       );
       throw new QuorateError('authentication-failed', 'wrong user name or password');
     }
-    const { passwordHash } = user!;
-    if (this.#signer !== undefined) {
-      const expires = Math.floor(this.#clock.wallMs() / 1000) + this.#ttlSeconds;
-      return makeJwt({ user: name, revision: rules.revision }, expires, this.#signer);
-    }
-    const secret = SimpleTokens.secret(this.#crypto.randomBytes(tokenSecretLetters));
-    const command = { type: 'token', user: name, secret, passwordHash } as const;
-    const index = await this.#proposer.propose<number>(command, { ...options, caller: undefined });
-    return `${secret}.${index}`;
+    return this.#logins.issue(name, user!.passwordHash, options);
   }
 
   async userAdd(request: UserAddRequest, options: CallOptions = {}): Promise<void> {
@@ -154,8 +118,8 @@ export class AuthService implements KvAuth {
     await this.#proposer.readIndex(options);
     const { rules } = this.#machine;
     // Users may read their own roles; reading another user's needs root.
-    if (options.caller?.user === name) rules.checkUser(options.caller);
-    else rules.checkAdmin(options.caller);
+    if (options.caller?.user === name) this.#logins.checkUser(options.caller);
+    else this.#logins.checkAdmin(options.caller);
     const user = rules.user(name);
     if (user === undefined) throw new QuorateError('user-not-found', 'user not found');
     return user.roles;
@@ -163,7 +127,7 @@ export class AuthService implements KvAuth {
 
   async userList(options: CallOptions = {}): Promise<readonly string[]> {
     await this.#proposer.readIndex(options);
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     return this.#machine.rules.userNames();
   }
 
@@ -204,16 +168,16 @@ export class AuthService implements KvAuth {
     const { rules } = this.#machine;
     const { caller } = options;
     const own = caller !== undefined && (rules.user(caller.user)?.roles.includes(name) ?? false);
-    if (own) rules.checkUser(caller);
-    else rules.checkAdmin(caller);
+    if (own) this.#logins.checkUser(caller);
+    else this.#logins.checkAdmin(caller);
     const role = rules.role(name);
     if (role === undefined) throw new QuorateError('role-not-found', 'role not found');
-    return role.permissions;
+    return name === ROOT ? [allKeys] : role.permissions;
   }
 
   async roleList(options: CallOptions = {}): Promise<readonly string[]> {
     await this.#proposer.readIndex(options);
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     return this.#machine.rules.roleNames();
   }
 
@@ -238,14 +202,14 @@ export class AuthService implements KvAuth {
   }
 
   async #change(command: AuthCommand, options: CallOptions): Promise<void> {
-    await this.#proposer.propose({ type: 'auth', command }, options);
+    await this.#logins.propose({ type: 'auth', command }, options);
   }
 
   /** Checks authorization first, so that unauthorized callers cannot trigger expensive hashing. */
   async #rejectEarly(options: CallOptions): Promise<void> {
     if (!this.#machine.rules.enabled) return;
     await this.#proposer.readIndex(options);
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
   }
 
   async #hash(request: Omit<UserAddRequest, 'noPassword' | 'name'>): Promise<Uint8Array> {
@@ -255,36 +219,6 @@ export class AuthService implements KvAuth {
       return latin1Bytes(atob(request.hashedPassword));
     } catch {
       throw new QuorateError('authentication-failed', 'the hashed password is not valid base64');
-    }
-  }
-
-  #byToken(token: string): Caller | Promise<Caller> {
-    const { rules } = this.#machine;
-    if (this.#signer !== undefined) {
-      return readJwt(token, this.#signer, Math.floor(this.#clock.wallMs() / 1000));
-    }
-    const index = simpleTokenIndex(token);
-    if (index === undefined) throw new QuorateError('invalid-auth-token', 'malformed auth token');
-    const user = this.#tokens.user(token);
-    if (user !== undefined) return { user, revision: rules.revision };
-    if (index <= this.#machine.appliedIndex) {
-      throw new QuorateError('invalid-auth-token', 'the auth token is unknown or has expired');
-    }
-    return this.#awaitToken(token);
-  }
-
-  /** Waits for a token that another member has just issued and this one has not applied yet. */
-  async #awaitToken(token: string): Promise<Caller> {
-    await this.#proposer.readIndex();
-    const user = this.#tokens.user(token);
-    if (user === undefined) throw new QuorateError('invalid-auth-token', 'unknown auth token');
-    return { user, revision: this.#machine.rules.revision };
-  }
-
-  #forget(command: AuthCommand): void {
-    if (command.type === 'auth-disable') this.#tokens.revoke(undefined);
-    else if (command.type === 'user-delete' || command.type === 'user-change-password') {
-      this.#tokens.revoke(command.name);
     }
   }
 }

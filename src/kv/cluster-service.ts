@@ -19,6 +19,7 @@ import type { Random } from '../ports/random.ts';
 import { sleep } from '../ports/sleep.ts';
 import type { CallOptions, ClusterMember, KvCluster, MemberAdded, MemberState } from './api.ts';
 import type { ClusterCommand, ClusterRow } from './cluster-table.ts';
+import type { Logins } from './logins.ts';
 import type { KvMachine } from './machine.ts';
 import { addressIn, checkUrls, sameUrls } from './member-urls.ts';
 import { leaderRequestKinds, type Proposer } from './proposer.ts';
@@ -35,6 +36,7 @@ export class ClusterService implements KvCluster {
   readonly #self: number;
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
+  readonly #logins: Logins;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #logger: Logger;
@@ -52,6 +54,7 @@ export class ClusterService implements KvCluster {
     readonly member: Member;
     readonly proposer: Proposer;
     readonly machine: KvMachine;
+    readonly logins: Logins;
     readonly clock: Clock;
     readonly random: Random;
     readonly logger: Logger;
@@ -69,6 +72,7 @@ export class ClusterService implements KvCluster {
     this.#self = init.member.id;
     this.#proposer = init.proposer;
     this.#machine = init.machine;
+    this.#logins = init.logins;
     this.#clock = init.clock;
     this.#random = init.random;
     this.#logger = init.logger;
@@ -153,7 +157,7 @@ export class ClusterService implements KvCluster {
     options: CallOptions & { readonly linearizable?: boolean | undefined } = {},
   ): Promise<readonly ClusterMember[]> {
     if (options.linearizable === true) await this.#proposer.readIndex(options);
-    this.#machine.rules.checkUser(options.caller);
+    this.#logins.checkUser(options.caller);
     return this.#members();
   }
 
@@ -335,7 +339,7 @@ export class ClusterService implements KvCluster {
 
   async #admin(options: CallOptions): Promise<void> {
     if (this.#machine.rules.enabled) await this.#proposer.readIndex(options);
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
   }
 
   async #change(command: ClusterCommand, options: CallOptions): Promise<void> {

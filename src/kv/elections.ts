@@ -150,8 +150,12 @@ export class Elections implements KvElections {
   /**
    * The options for a long wait, with a caller that stays valid when unrelated access rules change.
    */
-  #lasting({ caller, signal, timeoutMs, requireLeader }: LastingOptions): LastingOptions {
-    return { caller: this.#callers.lasting(caller), signal, timeoutMs, requireLeader };
+  #lasting(options: LastingOptions): LastingOptions {
+    const { credentials, signal, timeoutMs, requireLeader } = options;
+    const caller = credentials
+      ? this.#callers.of(credentials)
+      : this.#callers.lasting(options.caller);
+    return { caller, signal, timeoutMs, requireLeader };
   }
 
   /** Creates the contender's key under the name, and waits until it is the oldest. */
@@ -164,7 +168,7 @@ export class Elections implements KvElections {
     if (lease === 0n)
       ({ id: lease } = await this.#leases.leaseGrant({ id: 0n, ttlSeconds: 60 }, options));
     const prefix = below(request.name);
-    const key = joinBytes([prefix, text(BigInt.asUintN(64, lease).toString(16))]);
+    const key = joinBytes([prefix, text(lease.toString(16))]);
     const answer = await this.#keys.txn(
       txnRequest(
         [createdAt(key, 0)],

@@ -30,6 +30,7 @@ import type {
   WatchStreamOptions,
 } from './api.ts';
 import type { Housekeeping } from './housekeeping.ts';
+import type { Logins } from './logins.ts';
 import type { LongLivedCallers } from './long-lived-callers.ts';
 import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
@@ -45,6 +46,7 @@ const unpacedReadsMax = 4;
 export class Keys implements KvKeys {
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
+  readonly #logins: Logins;
   readonly #callers: LongLivedCallers;
   readonly #hub: WatchHub;
   readonly #housekeeping: Housekeeping;
@@ -60,6 +62,7 @@ export class Keys implements KvKeys {
   constructor(init: {
     readonly proposer: Proposer;
     readonly machine: KvMachine;
+    readonly logins: Logins;
     readonly callers: LongLivedCallers;
     readonly hub: WatchHub;
     readonly housekeeping: Housekeeping;
@@ -68,6 +71,7 @@ export class Keys implements KvKeys {
   }) {
     this.#proposer = init.proposer;
     this.#machine = init.machine;
+    this.#logins = init.logins;
     this.#callers = init.callers;
     this.#hub = init.hub;
     this.#housekeeping = init.housekeeping;
@@ -179,6 +183,8 @@ export class Keys implements KvKeys {
       yield await this.range(request, options);
       return;
     }
+    const { signal, timeoutMs } = options;
+    let { caller } = options;
     let { key } = request;
     let delivered = 0;
     let first: RangeResponse | undefined;
@@ -190,8 +196,9 @@ export class Keys implements KvKeys {
       const serializable = first === undefined ? options.serializable : true;
       const part = await this.range(
         { ...request, key, limit, revision: at },
-        { ...options, serializable },
+        { caller, signal, timeoutMs, serializable },
       );
+      caller = this.#callers.lasting(caller);
       first ??= part;
       delivered += part.kvs.length;
       const last = part.kvs.at(-1);
@@ -250,16 +257,18 @@ export class Keys implements KvKeys {
     options: CallOptions = {},
   ): Promise<{ revision: number }> {
     // Release 0.1 checks less strictly when it applies the entry, so check for root here.
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     const command = { type: 'compact', revision } as const;
-    const outcome = await this.#proposer.propose<{ revision: number }>(command, options);
+    const outcome = await this.#logins.propose<{ revision: number }>(command, options);
     if (physical) await this.#housekeeping.compacted();
     return { revision: outcome.revision };
   }
 
   watch(sink: WatchSink, options: WatchStreamOptions = {}): WatchStream {
+    const { credentials } = options;
     const caller = this.#callers.lasting(options.caller);
-    return this.#hub.open(sink, { ...options, caller });
+    const identify = () => (credentials ? this.#callers.of(credentials) : caller);
+    return this.#hub.open(sink, options, identify);
   }
 
   /** Not `async`, which would cost an extra promise per write. */

@@ -61,10 +61,10 @@ export class LeaseClock {
     return lease.ttlSeconds;
   }
 
-  /** Seconds left, rounded up; at least 0. */
-  secondsLeft(id: bigint, nowMs: number): number | undefined {
+  /** Seconds left, by default rounded up; at least 0. */
+  secondsLeft(id: bigint, nowMs: number, round = Math.ceil): number | undefined {
     const lease = this.#leases.get(id);
-    return lease === undefined ? undefined : Math.max(0, Math.ceil((lease.endsMs - nowMs) / 1000));
+    return lease === undefined ? undefined : Math.max(0, round((lease.endsMs - nowMs) / 1000));
   }
 
   /** Returns up to `countMax` expired leases. Each is returned again every second until removed. */

@@ -16,8 +16,9 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import { sleep } from '../ports/sleep.ts';
-import type { CallOptions, KvLeases, LeaseGranted, LeaseStatus } from './api.ts';
+import type { Caller, CallOptions, KvLeases, LeaseGranted, LeaseStatus } from './api.ts';
 import { LeaseClock } from './lease-clock.ts';
+import type { Logins } from './logins.ts';
 import type { KvMachine } from './machine.ts';
 import { leaderRequestKinds, type Proposer } from './proposer.ts';
 
@@ -32,6 +33,7 @@ const NOTED_AT_ONCE = 1000;
 export interface LeaseServiceInit {
   readonly proposer: Proposer;
   readonly machine: KvMachine;
+  readonly logins: Logins;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -40,6 +42,7 @@ export interface LeaseServiceInit {
 export class LeaseService implements KvLeases {
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
+  readonly #logins: Logins;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #logger: Logger;
@@ -54,9 +57,10 @@ export class LeaseService implements KvLeases {
   readonly #stop: (() => void)[] = [];
   readonly figures = { granted: 0, revoked: 0, expired: 0 };
 
-  constructor({ proposer, machine, clock, random, logger }: LeaseServiceInit) {
+  constructor({ proposer, machine, logins, clock, random, logger }: LeaseServiceInit) {
     this.#proposer = proposer;
     this.#machine = machine;
+    this.#logins = logins;
     this.#clock = clock;
     this.#random = random;
     this.#logger = logger;
@@ -100,7 +104,7 @@ export class LeaseService implements KvLeases {
     }
     const ttlSeconds = Math.max(request.ttlSeconds, this.#ttlSecondsMin);
     const id = request.id === 0n ? this.#newId() : request.id;
-    await this.#proposer.propose({ type: 'lease-grant', id, ttlSeconds }, options);
+    await this.#logins.propose({ type: 'lease-grant', id, ttlSeconds }, options);
     return { id, ttlSeconds };
   }
 
@@ -108,14 +112,16 @@ export class LeaseService implements KvLeases {
     // Check access to a queue worker's lease before proposing: older members do not check it on
     // apply.
     const machine = this.#machine;
-    if (machine.isComplete && machine.store.sessionKeys(id, options.caller?.user).length > 0)
-      machine.access(options.caller).lease(id);
-    return this.#revoke(id, options);
+    const { signal, timeoutMs } = options;
+    const caller = this.#callerFor(id, options);
+    if (machine.isComplete && machine.store.sessionKeys(id, caller?.user).length > 0)
+      machine.access(caller).lease(id);
+    return this.#revoke(id, { caller, signal, timeoutMs });
   }
 
   async leaseKeepAlive(id: bigint, options: CallOptions = {}): Promise<LeaseGranted> {
-    this.#machine.rules.checkUser(options.caller);
-    this.#machine.access(options.caller).lease(id);
+    this.#logins.checkUser(options.caller);
+    this.#machine.access(this.#callerFor(id, options)).lease(id);
     const ttlSeconds = await this.#callLeader(leaderRequestKinds.keepAlive, id, options);
     return { id, ttlSeconds: Math.max(ttlSeconds, 0) };
   }
@@ -124,25 +130,32 @@ export class LeaseService implements KvLeases {
     { id, keys }: { readonly id: bigint; readonly keys: boolean },
     options: CallOptions = {},
   ): Promise<LeaseStatus> {
-    this.#machine.rules.checkUser(options.caller);
+    this.#logins.checkUser(options.caller);
     const ttlSeconds = await this.#callLeader(leaderRequestKinds.timeToLive, id, options);
     const absent = { id, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] };
     if (ttlSeconds < 0) return absent;
     if (keys) await this.#proposer.readIndex(options);
     const lease = this.#machine.model.lease(id);
     if (lease === undefined) return absent;
-    if (keys) this.#machine.access(options.caller).leaseKeys(id);
+    if (keys) this.#machine.access(this.#callerFor(id, options)).leaseKeys(id);
     const held = keys ? this.#machine.leaseKeys(id) : [];
     return { id, ttlSeconds, grantedTtlSeconds: lease.ttlSeconds, keys: held };
   }
 
   async leases(options: CallOptions = {}): Promise<readonly bigint[]> {
     await this.#proposer.readIndex(options);
-    this.#machine.rules.checkUser(options.caller);
-    const access = this.#machine.access(options.caller);
+    this.#logins.checkUser(options.caller);
     const ids = Array.from(this.#machine.model.leases(), ({ id }) => id);
-    for (const id of ids) access.leaseKeys(id);
+    for (const id of ids) this.#machine.access(this.#callerFor(id, options)).leaseKeys(id);
     return ids;
+  }
+
+  /** As in etcd, an older login serves for root, and for a lease without keys. */
+  #callerFor(id: bigint, { caller }: CallOptions): Caller | undefined {
+    const machine = this.#machine;
+    const renewed = this.#logins.renewed(caller);
+    if (renewed === caller || machine.rules.isRoot(renewed!.user)) return renewed;
+    return machine.isComplete && machine.leaseKeys(id).length === 0 ? renewed : caller;
   }
 
   #newId(): bigint {
@@ -201,7 +214,7 @@ export class LeaseService implements KvLeases {
     const seconds =
       kind === leaderRequestKinds.keepAlive
         ? this.#renew(id, nowMs)
-        : this.#times.secondsLeft(id, nowMs);
+        : this.#times.secondsLeft(id, nowMs, Math.floor);
     return new ByteWriter(8).number((seconds ?? -1) + 1).finish();
   }
 

@@ -4,16 +4,37 @@
  * they do not concern, so permissions are checked against the current rules as long as the user
  * exists.
  */
+import { QuorateError } from '../base/errors.ts';
 import type { AuthRules } from '../mvcc/auth-rules.ts';
-import type { Caller } from './api.ts';
+import type { Caller, Credentials } from './api.ts';
+import { anyRevision, type Logins } from './logins.ts';
 
 export class LongLivedCallers {
   readonly #rules: AuthRules;
+  readonly #logins: Logins;
   /** One shared caller per user, whose revision is updated whenever the access rules change. */
   readonly #known = new Map<string, { readonly user: string; revision: number }>();
 
-  constructor(rules: AuthRules) {
+  constructor(rules: AuthRules, logins: Logins) {
     this.#rules = rules;
+    this.#logins = logins;
+  }
+
+  /**
+   * The lasting caller of a request that begins now. It is remembered even while authentication is
+   * disabled, so that enabling it ends only the requests that are not permitted.
+   * @throws QuorateError `invalid-auth-token`
+   */
+  of(credentials: Credentials): Caller | undefined {
+    const { token, certificateName } = credentials;
+    // A certificate stands for any user of its name, also one that is added later.
+    if (!token && certificateName) return { user: certificateName, revision: anyRevision };
+    try {
+      return this.lasting(this.#logins.callerOf(credentials));
+    } catch (error) {
+      if (this.#rules.enabled || !(error instanceof QuorateError)) throw error;
+      return undefined;
+    }
   }
 
   /**

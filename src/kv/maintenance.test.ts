@@ -21,6 +21,7 @@ test('snapshot and hashKv wait for a snapshot installation and see the complete 
   type Init = ConstructorParameters<typeof Maintenance>[0];
   const maintenance = new Maintenance({
     machine,
+    logins: machine.rules,
     crypto,
     clock: { after: (_ms: number, then: () => void) => void setImmediate(then) },
     proposer: {

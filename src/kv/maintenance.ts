@@ -21,6 +21,7 @@ import type {
 import { streamSnapshot } from './bbolt/snapshot-stream.ts';
 import type { ClusterService } from './cluster-service.ts';
 import type { Housekeeping } from './housekeeping.ts';
+import type { Logins } from './logins.ts';
 import type { KvMachine } from './machine.ts';
 import { leaderRequestKinds, type Proposer } from './proposer.ts';
 
@@ -31,6 +32,7 @@ export class Maintenance implements KvMaintenance {
   readonly #member: Member;
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
+  readonly #logins: Logins;
   readonly #cluster: ClusterService;
   readonly #housekeeping: Housekeeping;
   readonly #clock: Clock;
@@ -45,6 +47,7 @@ export class Maintenance implements KvMaintenance {
     readonly member: Member;
     readonly proposer: Proposer;
     readonly machine: KvMachine;
+    readonly logins: Logins;
     readonly cluster: ClusterService;
     readonly housekeeping: Housekeeping;
     readonly clock: Clock;
@@ -53,6 +56,7 @@ export class Maintenance implements KvMaintenance {
     this.#member = init.member;
     this.#proposer = init.proposer;
     this.#machine = init.machine;
+    this.#logins = init.logins;
     this.#cluster = init.cluster;
     this.#housekeeping = init.housekeeping;
     this.#clock = init.clock;
@@ -65,7 +69,7 @@ export class Maintenance implements KvMaintenance {
   }
 
   async status(options: CallOptions = {}): Promise<KvStatus> {
-    this.#machine.rules.checkUser(options.caller);
+    this.#logins.checkUser(options.caller);
     const { leader, term, commit, applied } = this.#proposer.group.status();
     const { fileBytes, usedBytes } = this.#machine.model.size();
     const { alarms } = this.#machine.model;
@@ -91,15 +95,19 @@ export class Maintenance implements KvMaintenance {
     const { action, alarm, memberId } = request;
     if (action === 'get') {
       await this.#proposer.readIndex(options);
-      this.#machine.rules.checkUser(options.caller);
+      this.#logins.checkUser(options.caller);
       return this.#machine.model.alarms.filter(
         (raised) => alarm === undefined || raised.alarm === alarm,
       );
     }
     if (action === 'activate') {
+      if (alarm === undefined) {
+        this.#logins.checkAdmin(options.caller);
+        return [];
+      }
       // Member id 0 is accepted although no such member exists. Clients rely on etcd doing so.
-      const raised = { memberId, alarm: alarm ?? 'no-space' };
-      await this.#proposer.propose({ type: 'alarm', action, ...raised }, options);
+      const raised = { memberId, alarm };
+      await this.#logins.propose({ type: 'alarm', action, ...raised }, options);
       return [raised];
     }
     await this.#proposer.readIndex(options);
@@ -108,27 +116,27 @@ export class Maintenance implements KvMaintenance {
         (memberId === 0n || raised.memberId === memberId) &&
         (alarm === undefined || raised.alarm === alarm),
     );
-    if (meant.length === 0) this.#machine.rules.checkAdmin(options.caller);
+    if (meant.length === 0) this.#logins.checkAdmin(options.caller);
     for (const raised of meant) {
-      await this.#proposer.propose({ type: 'alarm', action, ...raised }, options);
+      await this.#logins.propose({ type: 'alarm', action, ...raised }, options);
     }
     return meant;
   }
 
   async defragment(options: CallOptions = {}): Promise<void> {
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     await this.#housekeeping.defragment();
   }
 
   async hash(options: CallOptions = {}): Promise<number> {
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     // Never 0, because the JSON gateway omits zero values.
     return this.#machine.model.hash % 2 ** 32 || 1;
   }
 
   async hashKv(revision: number, options: CallOptions = {}): Promise<HashKvResponse> {
     await this.#untilComplete(options);
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     const { model } = this.#machine;
     const known = revision > 0 && revision <= model.compactRevision && this.#hashes.get(revision);
     if (known) return known;
@@ -161,7 +169,7 @@ export class Maintenance implements KvMaintenance {
 
   async snapshot(options: CallOptions = {}): Promise<SnapshotStream> {
     await this.#untilComplete(options);
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     while (this.#machine.saveSome()) await nextSlice(this.#clock);
     await this.#untilComplete(options);
     const { model, rules, appliedIndex } = this.#machine;
@@ -177,7 +185,7 @@ export class Maintenance implements KvMaintenance {
     target: bigint,
     options: CallOptions & { readonly passOn?: boolean | undefined } = {},
   ): Promise<void> {
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     const { isLeader } = this.#proposer.leadership;
     if (!isLeader && options.passOn !== true)
       throw new QuorateError('not-leader', 'this member is not the leader');
@@ -208,7 +216,7 @@ export class Maintenance implements KvMaintenance {
     { action, version }: { readonly action: string; readonly version: string },
     options: CallOptions = {},
   ): Promise<string> {
-    this.#machine.rules.checkAdmin(options.caller);
+    this.#logins.checkAdmin(options.caller);
     if (action === 'cancel') return clusterVersion;
     const found = /^(\d+)\.(\d+)(\.\d+)?$/.exec(version);
     if (found === null) {

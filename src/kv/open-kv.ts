@@ -15,12 +15,13 @@ import { LayeredStore } from '../storage/layered-store.ts';
 import { MemoryOrderedStore } from '../storage/memory-ordered-store.ts';
 import { openOrRenew } from '../storage/open-or-renew.ts';
 import type { Kv } from './api.ts';
-import { AuthService, type TokenOptions } from './auth-service.ts';
+import { AuthService } from './auth-service.ts';
 import { ClusterService } from './cluster-service.ts';
 import { Elections } from './elections.ts';
 import { type AutoCompaction, Housekeeping } from './housekeeping.ts';
 import { Keys } from './keys.ts';
 import { LeaseService } from './lease-service.ts';
+import { Logins, type TokenOptions } from './logins.ts';
 import { LongLivedCallers } from './long-lived-callers.ts';
 import { KvMachine } from './machine.ts';
 import { Maintenance } from './maintenance.ts';
@@ -109,7 +110,8 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     requestBytesMax: options.requestBytesMax ?? REQUEST_BYTES_MAX,
   });
   const { clientUrls = [], peerUrls } = options;
-  const base = { member, proposer, machine, clock, random, crypto, logger };
+  const logins = new Logins({ proposer, machine, clock, crypto, token: options.token ?? {} });
+  const base = { member, proposer, machine, logins, clock, random, crypto, logger };
   const { learnersMax = 1, strictReconfiguration: strict } = options;
   const cluster = new ClusterService({ ...base, clientUrls, peerUrls, learnersMax, strict });
   try {
@@ -117,6 +119,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     checkRunning(member);
   } catch (error) {
     cluster.close();
+    logins.close();
     proposer.close();
     throw error;
   }
@@ -132,14 +135,10 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     autoCompaction: { mode, retention: retentionMs > 0 ? 0 : retention },
     isEmbedded: options.compactEarly === true,
   });
-  const hub = new WatchHub({
-    source: watchSource(machine),
-    clock,
-    random,
-    progressIntervalMs: options.watchProgressIntervalMs ?? PROGRESS_INTERVAL_MS,
-  });
+  const progressIntervalMs = options.watchProgressIntervalMs ?? PROGRESS_INTERVAL_MS;
+  const hub = new WatchHub({ source: watchSource(machine), clock, random, progressIntervalMs });
   const operationsMax = options.transactionOperationsMax ?? 128;
-  const callers = new LongLivedCallers(machine.rules);
+  const callers = new LongLivedCallers(machine.rules, logins);
   const keys = new Keys({ ...base, callers, hub, housekeeping, operationsMax });
   const leases = new LeaseService(base);
   const store: StoreRouter = new StoreRouter({
@@ -176,7 +175,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     leases,
     store,
     elections: new Elections(keys, leases, callers),
-    auth: new AuthService({ ...base, token: options.token ?? {}, bcrypt: options.bcrypt }),
+    auth: new AuthService({ ...base, bcrypt: options.bcrypt }),
     maintenance: new Maintenance({ ...base, cluster, housekeeping }),
   });
   // The store closes whenever the member stops, and the service must not use it afterwards.

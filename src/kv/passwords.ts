@@ -2,10 +2,14 @@
  * Passwords. They are hashed with scrypt before anything is replicated, compared in constant time,
  * and checked at the same cost whether or not the user exists. Users imported from an etcd keep
  * their bcrypt hashes until they change their passwords. A correct password is remembered as a
- * keyed digest that only this process can compute, so that frequent logins cost little.
+ * keyed digest that only this process can compute, so that frequent logins cost little. Logins with
+ * the same name and password share one check, so a fleet that starts, or retries an old password,
+ * counts as one guess.
  */
+import { base64Of } from '../base/base64.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
+import { authNameBytesMax } from '../mvcc/auth-rules.ts';
 import type { AuthUser } from '../mvcc/auth-table.ts';
 import { type Bcrypt, bcryptCost, bcryptCostMax } from '../ports/bcrypt.ts';
 import type { Answer } from '../ports/callbacks.ts';
@@ -19,11 +23,11 @@ const FORMAT = 1;
 const saltBytes = 16;
 /** The most concurrent scrypt calls. They run on the thread pool, which disk I/O also needs. */
 const RUNNING_MAX = 2;
-const WAITING_MAX = 256;
+const WAITING_MAX = 1024;
 const REMEMBERED_MAX = 1000;
-/** Failed logins allowed per name in {@link FAILURES_WITHIN_MS}; more are rejected unchecked. */
-const FAILURES_MAX = 20;
-const FAILURES_WITHIN_MS = 10_000;
+/** Different passwords checked per name in {@link GUESSES_WITHIN_MS}; more are rejected unchecked. */
+const GUESSES_MAX = 20;
+const GUESSES_WITHIN_MS = 10_000;
 const NAMES_MAX = 10_000;
 
 interface Remembered {
@@ -31,12 +35,19 @@ interface Remembered {
   readonly digest: Uint8Array;
 }
 
+/** The recent checks against one user's hash, finished or not, by the password's digest. */
+interface Guesses {
+  readonly hash: Uint8Array | undefined;
+  readonly sinceMs: number;
+  readonly results: Map<string, Promise<boolean>>;
+}
+
 export class Passwords {
   readonly #crypto: Crypto;
   readonly #clock: Clock;
   readonly #key: Uint8Array;
   readonly #remembered = new Map<string, Remembered>();
-  readonly #failures = new Map<string, { count: number; sinceMs: number }>();
+  readonly #guesses = new Map<string, Guesses>();
   #running = 0;
   readonly #waiting: (() => void)[] = [];
   readonly #dummy: Uint8Array;
@@ -80,16 +91,28 @@ export class Passwords {
     if (known !== undefined && known.hash === user?.passwordHash) {
       if (this.#crypto.equal(known.digest, digest)) return true;
     }
-    this.#checkFailures(name);
+    const { results } = this.#guessesAt(name, user?.passwordHash);
+    const guess = base64Of(digest);
+    const earlier = results.get(guess);
+    if (earlier !== undefined) return earlier;
+    if (results.size >= GUESSES_MAX)
+      throw new QuorateError('too-many-attempts', 'too many failed logins for this user');
     const usable = user !== undefined && !user.noPassword && this.#isHash(user.passwordHash);
-    const same = await this.#fits(password, usable ? user.passwordHash : this.#likely(users));
-    if (!same || !usable) {
-      this.#failed(name);
-      return false;
-    }
-    if (this.#remembered.size >= REMEMBERED_MAX) this.#remembered.clear();
-    this.#remembered.set(name, { hash: user.passwordHash, digest });
-    return true;
+    const result = this.#fits(password, usable ? user.passwordHash : this.#likely(users)).then(
+      (same) => {
+        if (!same || !usable) return false;
+        if (this.#remembered.size >= REMEMBERED_MAX) this.#remembered.clear();
+        this.#remembered.set(name, { hash: user.passwordHash, digest });
+        results.delete(guess);
+        return true;
+      },
+      (error: unknown) => {
+        results.delete(guess);
+        throw error;
+      },
+    );
+    results.set(guess, result);
+    return result;
   }
 
   /** Whether this member can verify a hash of this format and cost. */
@@ -116,23 +139,17 @@ export class Passwords {
     return this.#oneOfFew<boolean>((answer) => this.#bcrypt!.matches(password, text, answer));
   }
 
-  #checkFailures(name: string): void {
-    const failures = this.#failures.get(name);
-    if (failures === undefined) return;
-    if (this.#clock.monotonicMs() - failures.sinceMs > FAILURES_WITHIN_MS) {
-      this.#failures.delete(name);
-    } else if (failures.count >= FAILURES_MAX) {
-      throw new QuorateError('too-many-attempts', 'too many failed logins for this user');
-    }
-  }
-
-  #failed(name: string): void {
-    const failures = this.#failures.get(name);
-    if (failures !== undefined) failures.count++;
-    else {
-      if (this.#failures.size >= NAMES_MAX) this.#failures.clear();
-      this.#failures.set(name, { count: 1, sinceMs: this.#clock.monotonicMs() });
-    }
+  #guessesAt(name: string, hash: Uint8Array | undefined): Guesses {
+    // No user has a longer name.
+    const key = name.length > authNameBytesMax ? '' : name;
+    const nowMs = this.#clock.monotonicMs();
+    const known = this.#guesses.get(key);
+    const isRecent = known !== undefined && nowMs - known.sinceMs <= GUESSES_WITHIN_MS;
+    if (isRecent && known.hash === hash) return known;
+    if (this.#guesses.size >= NAMES_MAX) this.#guesses.clear();
+    const guesses = { hash, sinceMs: nowMs, results: new Map() };
+    this.#guesses.set(key, guesses);
+    return guesses;
   }
 
   #scrypt(password: string, salt: Uint8Array): Promise<Uint8Array> {

@@ -110,14 +110,17 @@ export function readJwt(token: string, signer: TokenSigner, nowSeconds: number):
     throw invalid('lacks a username, revision or expiry');
   }
   if (expires <= nowSeconds) throw invalid('has expired');
-  return { user, revision };
+  const { nbf: notBefore = 0, pwd: stamp } = claims!;
+  if (typeof notBefore !== 'number' || notBefore > nowSeconds) throw invalid('is not valid yet');
+  return typeof stamp === 'string' ? { user, revision, passwordStamp: stamp } : { user, revision };
 }
 
 /** @throws QuorateError `invalid-auth-token` if there is no private key */
 export function makeJwt(caller: Caller, expiresSeconds: number, signer: TokenSigner): string {
   if (signer.sign === undefined) throw invalid('cannot be signed: no private key is configured');
   const head = toBase64Url(encodeJson({ alg: signer.algorithm, typ: 'JWT' }));
-  const claims = { username: caller.user, revision: caller.revision, exp: expiresSeconds };
+  const { user: username, revision, passwordStamp: pwd } = caller;
+  const claims = { username, revision, exp: expiresSeconds, pwd };
   const signed = `${head}.${toBase64Url(encodeJson(claims))}`;
   return `${signed}.${toBase64Url(signer.sign(new TextEncoder().encode(signed)))}`;
 }
@@ -132,6 +135,8 @@ interface JwtPart {
   readonly username?: unknown;
   readonly revision?: unknown;
   readonly exp?: unknown;
+  readonly nbf?: unknown;
+  readonly pwd?: unknown;
 }
 
 function json(part: string): JwtPart | undefined {

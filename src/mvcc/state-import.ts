@@ -51,12 +51,17 @@ export class StateImport {
   }
 
   /** @throws QuorateError `snapshot-damaged` if revisions are not strictly increasing. */
-  change(latest: Revision, key: Uint8Array, value: Uint8Array, state: KeyState): void {
+  reach(latest: Revision): void {
     const { main, sub } = this.#last;
     if (latest.main < main || (latest.main === main && latest.sub <= sub)) {
       throw damaged('its revisions are not in order');
     }
     this.#last = latest;
+  }
+
+  /** @throws as {@link StateImport.reach} */
+  change(latest: Revision, key: Uint8Array, value: Uint8Array, state: KeyState): void {
+    this.reach(latest);
     const parts = this.#parts;
     const { counts, leases } = parts;
     const before = entryOf(parts, key);

@@ -1,7 +1,7 @@
 /** Parses `--auth-token` in etcd's syntax: simple tokens, or JWTs signed with key files. */
 import { durationMs } from '../base/duration.ts';
 import { invalid } from '../base/invalid.ts';
-import type { TokenOptions } from '../kv/auth-service.ts';
+import type { TokenOptions } from '../kv/logins.ts';
 import { settled } from '../ports/settled.ts';
 import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';

@@ -99,6 +99,8 @@ export function readRevisionKey(key: Uint8Array): Revision & { readonly deleted:
 
 function importRecord(target: StateImport, at: Uint8Array, value: Uint8Array): void {
   const { main, sub, deleted } = readRevisionKey(at);
+  // `etcdutl snapshot restore --bump-revision` leaves an empty record, which compaction may keep.
+  if (value.length === 0 && !deleted) return target.reach({ main, sub });
   const fields = fieldsOf(value);
   const key = bytesOf(fields.get(1));
   if (key.length === 0) throw damaged('a record has no key');

@@ -19,7 +19,7 @@ import type { Caller, WatchSink, WatchStreamOptions } from '../api.ts';
 import { EventFanout } from './event-fanout.ts';
 import { RangeIndex } from './range-index.ts';
 import { viewOf, type Watch } from './watch.ts';
-import { Stream, type StreamHost } from './watch-stream.ts';
+import { batchBytesMax, Stream, type StreamHost } from './watch-stream.ts';
 
 /** Where events come from. */
 export interface WatchSource {
@@ -43,7 +43,7 @@ const streamsMax = 100_000;
  * Limits on history reads per turn, so that catching up does not stall the event loop. An event
  * counts once per recipient, since a thousand watches may have missed the same one.
  */
-const HISTORY_A_TURN = { eventsMax: 1000, recordsMax: 10_000, bytesMax: 2 ** 22 };
+const HISTORY_A_TURN = { eventsMax: 1000, recordsMax: 10_000, bytesMax: batchBytesMax };
 /** Larger revisions are fanned out over several turns, this many events at a time. */
 const GATHERED_A_TURN = 2000;
 /** The maximum number of watches that share one scan of history. */
@@ -100,8 +100,8 @@ export class WatchHub implements StreamHost {
     return count;
   }
 
-  open(sink: WatchSink, options: WatchStreamOptions): Stream {
-    const stream = new Stream(this, sink, options);
+  open(sink: WatchSink, options: WatchStreamOptions, identify = () => options.caller): Stream {
+    const stream = new Stream(this, sink, options, identify);
     if (this.#closed || this.#streams.size >= streamsMax) {
       const code = this.#closed ? 'server-stopped' : 'too-many-requests';
       stream.end(new QuorateError(code, 'this member is not accepting new watch streams'));
@@ -306,14 +306,13 @@ export class WatchHub implements StreamHost {
     const gathered = new Map<Subscriber, KeyEvent[]>(group.map((subscriber) => [subscriber, []]));
     for (const event of part.events) {
       index.each(event.kv.key, (subscriber) => {
-        if (subscriber.watch.wants(event))
-          gathered.get(subscriber)!.push(subscriber.watch.view(event));
+        if (subscriber.watch.wants(event)) gathered.get(subscriber)!.push(event);
       });
     }
     for (const [{ stream, watch }, events] of gathered) {
       // A watch whose stream has paused in the meantime keeps its position.
       if (!stream.flowing || !watch.behind) continue;
-      stream.deliver(watch, events, part.next - 1);
+      stream.deliverSome(watch, events, part.next - 1);
       if (watch.nextRevision > this.#revision) stream.caughtUp(watch);
     }
   }

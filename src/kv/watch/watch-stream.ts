@@ -18,6 +18,8 @@ import { eventBytes, Watch } from './watch.ts';
 
 /** The maximum number of watches per stream. */
 export const watchesMax = 100_000;
+/** The size of a response with several revisions. gRPC clients take 4 MiB by default. */
+export const batchBytesMax = 2 ** 21;
 const FRAGMENT_BYTES_MAX = 2 ** 21 + 2 ** 19;
 
 /** What a stream needs of the hub. */
@@ -35,12 +37,14 @@ export interface StreamHost {
 }
 
 export class Stream implements WatchStream {
-  readonly caller: Caller | undefined;
   readonly requireLeader: boolean;
   readonly watches = new Map<bigint, Watch>();
   readonly #host: StreamHost;
   readonly #sink: WatchSink;
   readonly #fragmentBytesMax: number;
+  readonly #identify: () => Caller | undefined;
+  /** The rest of a revision that is being sent in fragments. */
+  #fragments: WatchResponse[] = [];
   #nextId = 0n;
   #paused = false;
   #closed = false;
@@ -48,10 +52,16 @@ export class Stream implements WatchStream {
   #behind = 0;
   #progressRequested = false;
 
-  constructor(host: StreamHost, sink: WatchSink, options: WatchStreamOptions) {
+  /** @param identify returns the caller of a new watch, or throws */
+  constructor(
+    host: StreamHost,
+    sink: WatchSink,
+    options: WatchStreamOptions,
+    identify: () => Caller | undefined,
+  ) {
     this.#host = host;
     this.#sink = sink;
-    this.caller = options.caller;
+    this.#identify = identify;
     this.requireLeader = options.requireLeader ?? false;
     this.#fragmentBytesMax = options.fragmentBytesMax ?? FRAGMENT_BYTES_MAX;
   }
@@ -63,13 +73,17 @@ export class Stream implements WatchStream {
 
   create(request: WatchCreateRequest): void {
     if (this.#closed) return;
-    const refusal = this.#rejection(request);
-    if (refusal !== undefined) {
-      this.#send({ watchId: -1n, created: true, canceled: true, cancelReason: refusal });
+    let caller: Caller | undefined;
+    try {
+      caller = this.#admit(request);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      this.#send({ watchId: -1n, created: true, canceled: true, cancelReason: error });
       return;
     }
     const id = this.#idFor(request.watchId);
     const watch = Watch.from(id, request, this.#host.revision);
+    watch.caller = caller;
     this.watches.set(id, watch);
     this.#send({ watchId: id, created: true });
     if (request.startRevision > 0 && watch.nextRevision < this.#host.compactRevision) {
@@ -97,6 +111,7 @@ export class Stream implements WatchStream {
   resume(): void {
     if (this.#closed || !this.#paused) return;
     this.#paused = false;
+    this.#sendFragments();
     this.#sendProgress();
     if (this.#behind > 0) this.#host.resumed(this);
   }
@@ -139,10 +154,36 @@ export class Stream implements WatchStream {
     this.#host.sent(events.length);
     if (!watch.request.fragment) return this.#sendEvents(watch.id, events, revision);
     const parts = split(events, this.#fragmentBytesMax);
-    parts.forEach((part, i) => {
-      const fragment = i < parts.length - 1;
-      this.#send({ watchId: watch.id, events: part, fragment, revision });
+    this.#fragments = parts.map((part, at) => {
+      return {
+        ...blank,
+        watchId: watch.id,
+        events: part,
+        fragment: at < parts.length - 1,
+        revision,
+      };
     });
+    this.#sendFragments();
+  }
+
+  /**
+   * Sends a watch that is behind the first revisions of `events`, as many as fit in a response.
+   * @param events all its events up to and including `revision`
+   */
+  deliverSome(watch: Watch, events: readonly KeyEvent[], revision: number): void {
+    const batch: KeyEvent[] = [];
+    let bytes = 0;
+    let revisionStart = 0;
+    for (const event of events) {
+      const { modRevision } = event.kv;
+      if (modRevision !== batch.at(-1)?.kv.modRevision) revisionStart = batch.length;
+      const view = watch.view(event);
+      bytes += eventBytes(view);
+      if (bytes > batchBytesMax && revisionStart > 0)
+        return this.deliver(watch, batch.slice(0, revisionStart), modRevision - 1);
+      batch.push(view);
+    }
+    this.deliver(watch, batch, revision);
   }
 
   /** Cancels a watch whose next revision has been compacted. */
@@ -156,7 +197,7 @@ export class Stream implements WatchStream {
   recheck(): void {
     for (const watch of [...this.watches.values()]) {
       try {
-        this.#host.check(this.caller, watch.request);
+        this.#host.check(watch.caller, watch.request);
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
         this.#send({ watchId: watch.id, canceled: true, cancelReason: error });
@@ -184,30 +225,25 @@ export class Stream implements WatchStream {
     this.#send({ watchId: -1n });
   }
 
-  #rejection(request: WatchCreateRequest): QuorateError | undefined {
-    const { startRevision, watchId } = request;
+  /** Returns the new watch's caller. The checks come in etcd's order. */
+  #admit({ key: given, rangeEnd, startRevision, watchId }: WatchCreateRequest): Caller | undefined {
     if (startRevision < 0)
-      return new QuorateError('negative-watch-revision', 'the start revision must not be negative');
-    if (watchId !== 0n && this.watches.has(watchId)) {
-      return new QuorateError('duplicate-watch-id', `watch ${watchId} already exists`);
-    }
-    if (this.watches.size >= watchesMax) {
-      return new QuorateError(
-        'too-many-watches',
-        `a stream can have at most ${watchesMax} watches`,
-      );
-    }
-    const key = request.key.length === 0 ? Uint8Array.of(0) : request.key;
-    if (keyInterval(key, request.rangeEnd) === undefined) {
-      return new QuorateError('empty-watch-range', 'the range end must be greater than its start');
-    }
-    try {
-      this.#host.check(this.caller, { key, rangeEnd: request.rangeEnd });
-      return undefined;
-    } catch (error) {
-      if (error instanceof QuorateError) return error;
-      throw error;
-    }
+      throw new QuorateError('negative-watch-revision', 'the start revision must not be negative');
+    const key = given.length === 0 ? Uint8Array.of(0) : given;
+    const caller = this.#identify();
+    this.#host.check(caller, { key, rangeEnd });
+    if (keyInterval(key, rangeEnd) === undefined)
+      throw new QuorateError('empty-watch-range', 'the range end must be greater than its start');
+    if (watchId !== 0n && this.watches.has(watchId))
+      throw new QuorateError('duplicate-watch-id', `watch ${watchId} already exists`);
+    if (this.watches.size >= watchesMax)
+      throw new QuorateError('too-many-watches', `a stream can have at most ${watchesMax} watches`);
+    return caller;
+  }
+
+  #sendFragments(): void {
+    while (this.flowing && this.#fragments.length > 0)
+      if (!this.#sink.send(this.#fragments.shift()!)) this.#paused = true;
   }
 
   #idFor(wanted: bigint): bigint {
@@ -245,6 +281,8 @@ export class Stream implements WatchStream {
 
   #send(response: Partial<WatchResponse> & { readonly watchId: bigint }): void {
     if (this.#closed) return;
+    // Clients expect nothing between the fragments of a revision.
+    for (const fragment of this.#fragments.splice(0)) this.#sink.send(fragment);
     const complete = { ...blank, revision: this.#host.revision, ...response };
     if (!this.#sink.send(complete)) this.#paused = true;
   }

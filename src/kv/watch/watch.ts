@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.ts';
 import { type KeyInterval, keyInterval } from '../../mvcc/key-intervals.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
-import type { WatchCreateRequest } from '../api.ts';
+import type { Caller, WatchCreateRequest } from '../api.ts';
 
 const nothing = new Uint8Array();
 
@@ -20,6 +20,8 @@ export class Watch {
   behind = false;
   /** Whether it has received events since the last periodic progress notification. */
   active = false;
+  /** Whose read permission keeps it alive. */
+  caller: Caller | undefined;
 
   private constructor(
     id: bigint,

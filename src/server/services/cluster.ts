@@ -23,7 +23,8 @@ export function clusterHandlers(host: ServiceHost): Handlers<typeof pb.Cluster> 
     },
 
     async memberRemove(request, call) {
-      const options = { ...(await optionsOf(host, call)), force: isForced(request) };
+      const { caller, signal } = await optionsOf(host, call);
+      const options = { caller, signal, force: isForced(request) };
       const members = await kv.memberRemove(request.ID, options);
       return create(pb.MemberRemoveResponseSchema, {
         header: header(),

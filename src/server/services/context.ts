@@ -23,7 +23,9 @@ export function credentialsOf(
   call: ServerCall,
 ): Credentials {
   const { metadata } = call;
-  const certificate = certificateNamesUser ? call.certificate : null;
+  // The certificate of a JSON gateway in front of this server says nothing about its clients.
+  const isDirect = metadata['grpcgateway-accept'] === undefined;
+  const certificate = certificateNamesUser && isDirect ? call.certificate : null;
   if (
     certificate === null &&
     metadata.token === undefined &&
@@ -33,9 +35,10 @@ export function credentialsOf(
   }
   const given = metadata.token ?? metadata.authorization;
   const token = typeof given === 'string' ? given.replace(/^Bearer /, '') : undefined;
-  const name = certificate?.commonName;
+  // As in etcd, even an empty token takes the place of the certificate.
+  const name = token === undefined ? certificate?.commonName : undefined;
   return {
-    ...(token === undefined || token === '' ? {} : { token }),
+    ...(token === undefined ? {} : { token }),
     ...(name === undefined || name === '' ? {} : { certificateName: name }),
   };
 }
@@ -78,19 +81,22 @@ export function optionsOf(
   const { kv } = host;
   if (learners === 'refuse') refuseOnLearner(kv);
   refuseWithoutLeader(kv, call);
-  const caller = kv.identify(credentialsOf(host, call));
+  const credentials = credentialsOf(host, call);
+  const caller = kv.identify(credentials);
   return caller instanceof Promise
-    ? caller.then((known) => new CallContext(known, call))
-    : new CallContext(caller, call);
+    ? caller.then((known) => new CallContext(known, credentials, call))
+    : new CallContext(caller, credentials, call);
 }
 
 /** Creates the call's signal lazily. */
 class CallContext implements CallOptions {
   readonly caller: Caller | undefined;
+  readonly credentials: Credentials;
   readonly #call: ServerCall;
 
-  constructor(caller: Caller | undefined, call: ServerCall) {
+  constructor(caller: Caller | undefined, credentials: Credentials, call: ServerCall) {
     this.caller = caller;
+    this.credentials = credentials;
     this.#call = call;
   }
 
@@ -105,16 +111,15 @@ export function reading(options: CallOptions, serializable: boolean): ReadOption
 }
 
 class Reading implements ReadOptions {
+  /** A field, because a copy of the options would lose a getter. */
+  readonly caller: Caller | undefined;
   readonly serializable: boolean;
   readonly #options: CallOptions;
 
   constructor(options: CallOptions, serializable: boolean) {
+    this.caller = options.caller;
     this.#options = options;
     this.serializable = serializable;
-  }
-
-  get caller(): Caller | undefined {
-    return this.#options.caller;
   }
 
   get signal(): CancelSignal | undefined {

@@ -56,8 +56,8 @@ export function electionHandlers(host: ServiceHost): Handlers<typeof election.El
     },
 
     observe: streamHandler(async function* ({ name }: election.LeaderRequest, call) {
-      const { caller, signal } = await optionsOf(host, call);
-      const options = { caller, signal, requireLeader: requiresLeader(call) };
+      const { caller, credentials, signal } = await optionsOf(host, call);
+      const options = { caller, credentials, signal, requireLeader: requiresLeader(call) };
       for await (const found of kv.observe(name, options)) {
         yield create(election.LeaderResponseSchema, {
           header: headerOf(kv.header(), found.revision),

@@ -18,7 +18,8 @@ import {
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { rpcError, statusOf } from '../../grpc/status.ts';
 import type { CallOptions } from '../../kv/api.ts';
-import type { PutResponse } from '../../mvcc/request.ts';
+import { batchBytesMax } from '../../kv/watch/watch-stream.ts';
+import type { PutResponse, RangeResponse } from '../../mvcc/request.ts';
 import { optionsOf, reading, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 import { streamHandler } from './stream-handler.ts';
@@ -42,6 +43,23 @@ function refuse(what: string): never {
   throw rpcError(statusOf('unimplemented', `RangeStream does not support ${what}`));
 }
 
+/** Cuts the parts of a streamed range to a size that clients accept. */
+async function* inMessages(parts: AsyncIterable<RangeResponse>): AsyncIterable<RangeResponse> {
+  for await (const part of parts) {
+    let from = 0;
+    let bytes = 0;
+    for (const [at, { key, value }] of part.kvs.entries()) {
+      const size = key.length + value.length;
+      if (bytes + size > batchBytesMax && at > from) {
+        yield { ...part, kvs: part.kvs.slice(from, at), count: 0, more: false };
+        [from, bytes] = [at, 0];
+      }
+      bytes += size;
+    }
+    yield { ...part, kvs: part.kvs.slice(from) };
+  }
+}
+
 export function keyHandlers(host: ServiceHost): Handlers<typeof pb.KV> {
   const { kv } = host;
   const answerPut = (response: PutResponse): pb.PutResponse =>
@@ -61,7 +79,7 @@ export function keyHandlers(host: ServiceHost): Handlers<typeof pb.KV> {
       const options = reading(await optionsOf(host, call), request.serializable);
       if (request.key.length > 0) refuseOrders(request);
       let first = true;
-      for await (const part of kv.rangeStream(rangeRequest(request), options)) {
+      for await (const part of inMessages(kv.rangeStream(rangeRequest(request), options))) {
         const whole = rangeResponse(part, headerOf(kv.header(), part.revision));
         const { kvs, more, count, header } = whole;
         const rangeResponsePart = create(pb.RangeResponseSchema, {

@@ -1,5 +1,6 @@
 /** Handlers for etcd's Watch service. Each call maps to one key-value watch stream. */
 
+import { QuorateError } from '../../base/errors.ts';
 import { exact } from '../../etcd/convert/requests.ts';
 import { WatchAnswers } from '../../etcd/convert/watch-answers.ts';
 import { statusOfError } from '../../etcd/errors.ts';
@@ -40,10 +41,17 @@ export function watchHandlers(host: ServiceHost): Handlers<typeof pb.Watch> {
       const begin = async (): Promise<void> => {
         refuseOnLearner(kv);
         refuseWithoutLeader(kv, call);
-        const caller = await kv.identify(credentialsOf(host, call));
+        const credentials = credentialsOf(host, call);
+        try {
+          // Waits for a token that this member has not applied yet.
+          await kv.identify(credentials);
+        } catch (error) {
+          // As in etcd, an invalid token fails each watch, but not the stream.
+          if (!(error instanceof QuorateError) || error.code !== 'invalid-auth-token') throw error;
+        }
         if (call.over) return;
         stream = kv.watch(sink, {
-          caller,
+          credentials,
           requireLeader: requiresLeader(call),
           fragmentBytesMax: host.requestBytesMax + fragmentOverheadBytes,
         });
