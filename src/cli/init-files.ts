@@ -54,8 +54,8 @@ x-settings: &settings
   ETCD_DATA_DIR: /data/member
   ETCD_INITIAL_CLUSTER: ${cluster}
   ETCD_INITIAL_CLUSTER_TOKEN: "${name}"
-  ETCD_LISTEN_PEER_URLS: http://0.0.0.0:${peerPort}
-  ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:${clientPort}
+  ETCD_LISTEN_PEER_URLS: "http://[::]:${peerPort}"
+  ETCD_LISTEN_CLIENT_URLS: "http://[::]:${clientPort}"
 
 services:
 ${services.join('\n')}
@@ -136,9 +136,9 @@ ${spreadConstraint(name, { over: 'kubernetes.io/hostname' })}
             - { name: ETCD_DATA_DIR, value: /data/member }
             - { name: ETCD_INITIAL_CLUSTER, value: "${cluster}" }
             - { name: ETCD_INITIAL_CLUSTER_TOKEN, value: "${name}" }
-            - { name: ETCD_LISTEN_PEER_URLS, value: "http://0.0.0.0:${peerPort}" }
+            - { name: ETCD_LISTEN_PEER_URLS, value: "http://[::]:${peerPort}" }
             - { name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "http://$(ETCD_NAME).${name}:${peerPort}" }
-            - { name: ETCD_LISTEN_CLIENT_URLS, value: "http://0.0.0.0:${clientPort}" }
+            - { name: ETCD_LISTEN_CLIENT_URLS, value: "http://[::]:${clientPort}" }
             - { name: ETCD_ADVERTISE_CLIENT_URLS, value: "http://$(ETCD_NAME).${name}:${clientPort}" }
           ports:
             - { name: client, containerPort: ${clientPort} }
@@ -240,5 +240,5 @@ function systemdQuote(text: string): string {
 function listenUrl(url: string): string {
   const { protocol, hostname, port } = new URL(url);
   const isAddress = /^[\d.]+$|^\[|^localhost$/.test(hostname);
-  return isAddress ? url : `${protocol}//0.0.0.0:${port}`;
+  return isAddress ? url : `${protocol}//[::]:${port}`;
 }

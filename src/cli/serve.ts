@@ -24,6 +24,8 @@ export const serveUsage = `quorate serve [flags]       run a server that accepts
   --auth-token simple | jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=5m
   --config-file FILE                 YAML or JSON; other flags and the environment are ignored
   --strict-security                  reject non-loopback addresses without TLS
+  --dual-stack                       0.0.0.0 accepts IPv6 connections too, as in etcd
+  --peer-tls-from-urls               peers use TLS only with https:// URLs, as in etcd
   --repair                           start with a corrupt log, and refetch it from the other members
   ETCD_NAME or QUORATE_NAME in the environment sets --name, and so on.
   Other etcd flags are accepted too; those that have no effect are logged.

@@ -49,8 +49,8 @@ async function start(members: readonly Environment[]): Promise<readonly string[]
         text = text.replaceAll(hostOf(each), `127.0.0.1:${ports[2 * other]}`);
         text = text.replaceAll(peerOf(each), `127.0.0.1:${ports[2 * other + 1]}`);
       }
-      text = text.replace('0.0.0.0:2379', `127.0.0.1:${client}`);
-      text = text.replace('0.0.0.0:2380', `127.0.0.1:${peer}`);
+      text = text.replace('[::]:2379', `127.0.0.1:${client}`);
+      text = text.replace('[::]:2380', `127.0.0.1:${peer}`);
       return [name, name === 'ETCD_DATA_DIR' ? join(directory.path, String(at)) : text];
     });
     const child = spawn(process.execPath, [program, 'serve'], {

@@ -194,15 +194,21 @@ export function listenForSockets(
     if (listening) owner.failed?.(failed);
     else answer(failed);
   };
-  server.on('error', fail);
-  const listen = (place = address): void => {
-    // Without `exclusive`, `node:cluster` workers would share the port and its connections.
-    server.listen({ ...placeOptions(place), exclusive: true }, () => {
-      listening = true;
-      const asked = options.tls?.clientCertificate ?? 'none';
-      answer(new NodeListener(server, secure, asked, pending));
-    });
-  };
+  let mayFallBack = address.host === '::';
+  server.on('error', (error) => {
+    if (!mayFallBack || systemCode(error) !== 'EAFNOSUPPORT') return fail(error);
+    // `::` means every address, and this kernel has no IPv6.
+    mayFallBack = false;
+    listen({ ...address, host: '0.0.0.0' });
+  });
+  server.once('listening', () => {
+    listening = true;
+    const asked = options.tls?.clientCertificate ?? 'none';
+    answer(new NodeListener(server, secure, asked, pending));
+  });
+  // Without `exclusive`, `node:cluster` workers would share the port and its connections.
+  const listen = (place = address): void =>
+    void server.listen({ ...placeOptions(place), exclusive: true });
   const isName = address.host !== '' && net.isIP(address.host) === 0;
   if (address.path !== undefined) makeWay(address.path).then(() => listen(), fail);
   else if (lookup === undefined || !isName) listen();

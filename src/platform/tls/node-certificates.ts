@@ -1,10 +1,10 @@
 /** Implements the Certificates port on Node. */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import type { Certificates } from '../../ports/streams.ts';
 import { NodeTextFiles } from '../files/node-text-files.ts';
 import { tls } from '../node-modules.ts';
-import { isCertificate } from './broken-credentials.ts';
 import { contextOptions, tlsError } from './tls-options.ts';
+import { certificatesIn } from './trust-anchors.ts';
 
 export const nodeCertificates: Certificates = {
   textFiles: new NodeTextFiles(),
@@ -46,12 +46,6 @@ function isOtherKey(key: string, certificate: string): boolean {
   const [block = key] =
     /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [^-]+-----/.exec(key) ?? [];
   return certificatesIn(certificate)[0]?.checkPrivateKey(createPrivateKey(block)) === false;
-}
-
-/** Plain JavaScript may pass buffers. */
-function certificatesIn(pem: string | readonly string[] = ''): X509Certificate[] {
-  const blocks = String(pem).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
-  return (blocks ?? []).filter(isCertificate).map((block) => new X509Certificate(block));
 }
 
 function byEnd(a: X509Certificate, b: X509Certificate): number {

@@ -8,6 +8,7 @@ import { tls } from '../node-modules.ts';
 import { systemCode } from '../system-errors.ts';
 import { brokenPart, isCertificate, listsIn } from './broken-credentials.ts';
 import { opensslSuites } from './cipher-suites.ts';
+import { withAnchors } from './trust-anchors.ts';
 
 /**
  * Converts credentials to Node's options. Session resumption is disabled because it skips the
@@ -20,12 +21,16 @@ export function contextOptions(credentials: Credentials): SecureContextOptions {
   if (authorities?.every(isCertificate) === false) {
     throw new Error('the trusted CA list contains no readable certificate');
   }
+  // OpenSSL checks revocations only along a chain that ends at a root.
+  const ca = revocationLists?.length
+    ? authorities?.slice()
+    : authorities && withAnchors(authorities);
   return {
     ...protocolOptions(protocol),
     secureOptions: constants.SSL_OP_NO_TICKET,
     ...(certificate === undefined ? {} : { cert: certificate }),
     ...(key === undefined ? {} : { key }),
-    ...(authorities === undefined ? {} : { ca: [...authorities] }),
+    ...(ca === undefined ? {} : { ca }),
     ...(revocationLists === undefined ? {} : { crl: revocationLists.flatMap(listsIn) }),
   };
 }

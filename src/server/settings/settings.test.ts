@@ -210,9 +210,10 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
       [
         'listen-client-urls is given without advertise-client-urls: the member list ' +
           'will advertise http://localhost:2479',
+        expect.stringContaining('--dual-stack'),
       ],
     ]);
-    const both = ['--listen-client-urls=http://0.0.0.0:2479', `--advertise-client-urls=${url}`];
+    const both = ['--listen-client-urls=http://[::]:2479', `--advertise-client-urls=${url}`];
     expect(await told(...both)).toEqual([[url], []]);
   });
 

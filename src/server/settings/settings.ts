@@ -12,6 +12,7 @@ import { featureGateWarnings } from './feature-gates.ts';
 import type { FlagName } from './flag-table.ts';
 import { Flags } from './flag-texts.ts';
 import { type FlagSources, givenFlags } from './given-flags.ts';
+import { withFamilies, withPeerScheme } from './listener-settings.ts';
 import { clientTls, ineffectiveTls, peerTls, type TlsFiles, tlsProtocol } from './tls-settings.ts';
 
 export type { TlsFiles } from './tls-settings.ts';
@@ -164,7 +165,7 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
     warnings: [...warnings, ...flags.withoutEffect(), ...doubts(flags)],
   };
   checkTogether(settings);
-  return settings;
+  return withPeerScheme(withFamilies(settings, flags), flags);
 }
 
 const clientListeners = [
