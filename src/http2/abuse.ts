@@ -2,7 +2,7 @@
  * Limits on what costs the server more than the client: streams that end in an error or are reset
  * immediately (CVE-2023-44487, CVE-2025-8671), pings (grpc/proposal, A8), and frames without effect.
  *
- * Cancelling slow requests is never abuse, however many there are. But if this process was paused,
+ * Cancelling slow or answered requests is never abuse, however many there are. But if this process was paused,
  * it reads requests and their resets together, as if no time had passed between them. Such resets
  * follow many other requests, while in a flood each reset follows its own request. So resets that
  * follow many other requests have a far higher limit.
@@ -25,6 +25,10 @@ const idlePingIntervalMs = 7_200_000;
 /** The burst size and rate for frames without effect. Any useful traffic resets the count. */
 const idleFramesMax = 10_000;
 const idleFramesPerSecond = 100;
+
+/** The streams that a connection can always open. It gets more while its listener has room. */
+export const assuredStreams = 4_096;
+export const listenerStreamsMax = 131_072;
 
 /** Allows a burst of `max` events, then `perSecond` events per second. */
 class TokenBucket {

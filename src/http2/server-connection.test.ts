@@ -8,6 +8,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { httpLimitDefaults } from '../ports/http.ts';
+import { listenerStreamsMax } from './abuse.ts';
 import { preface, readUint31, readUint32, reasons, frameTypes as types } from './frame.ts';
 import { ServerConnection } from './server-connection.ts';
 import type { ServerStream } from './server-stream.ts';
@@ -22,8 +23,11 @@ class Client {
   drained: (stream: ServerStream) => void = () => {};
   #nowMs = 0;
 
-  constructor(limits: Partial<typeof httpLimitDefaults> = {}) {
-    const peer = { remote: { host: '127.0.0.1', port: 1 }, secure: false, certificate: null };
+  constructor(
+    limits: Partial<typeof httpLimitDefaults> = {},
+    { secure = false, load = { streams: 0 } } = {},
+  ) {
+    const peer = { remote: { host: '127.0.0.1', port: 1 }, secure, certificate: null };
     this.connection = new ServerConnection(
       {
         exchange: (stream) => {
@@ -47,7 +51,7 @@ class Client {
           this.over = true;
         },
       },
-      { peer, limits: { ...httpLimitDefaults, ...limits } },
+      { peer, limits: { ...httpLimitDefaults, ...limits }, load },
     );
   }
 
@@ -427,6 +431,51 @@ describe('requests and responses', () => {
     client.streams[0]!.respondOnly(200, {});
     expect(client.replies()).toEqual(['headers 1']);
     expect(client.over).toBe(false);
+  });
+
+  test.each([
+    ['keeps a client that cancels streams after their responses', true],
+    ['disconnects a client that cancels streams before their responses are written', false],
+  ])('%s', (_what, waits) => {
+    const client = new Client().greet();
+    client.onExchange = (stream) => stream.respond(200, {});
+    for (let id = 1; id < 6_000 && !client.over; id += 2) {
+      client.send(types.headers, head, id, post);
+      if (waits) client.replies();
+      client.send(types.reset, 0, id, '00000008');
+    }
+    expect(client.over).toBe(!waits);
+  });
+
+  test('opens more than 4,096 streams while the listener has room, and then refuses them', () => {
+    const load = { streams: listenerStreamsMax - 5_000 };
+    const clients = [new Client({}, { load }).greet(), new Client({}, { load }).greet()];
+    for (const client of clients)
+      for (let i = 0; i < 5_001; i++) client.send(types.headers, whole, 2 * i + 1, post);
+    expect(clients.map(({ streams }) => streams.length)).toEqual([5_000, 4_096]);
+    expect(clients[0]!.replies()).toEqual(['reset 10001 refused']);
+    clients[0]!.streams[0]!.respondOnly(200, {});
+    for (const client of clients) client.connection.lost();
+    expect(load.streams).toBe(listenerStreamsMax - 5_000);
+  });
+
+  test('disconnects a client with many streams that keeps changing their windows', () => {
+    const client = new Client().greet();
+    for (let i = 0; i < 4_100; i++) client.send(types.headers, whole, 2 * i + 1, post);
+    client.send(types.settings, 0, 0, '000400010000'.repeat(900));
+    expect(client.replies()).toContain('goAway calm');
+  });
+
+  test.each([
+    { secure: true, limitsSecurePings: false, allowed: 10_000 },
+    { secure: true, limitsSecurePings: true, allowed: 3 },
+    { secure: false, limitsSecurePings: false, allowed: 3 },
+  ])('bounds a flood of pings: %o', ({ secure, limitsSecurePings, allowed }) => {
+    const client = new Client({ limitsSecurePings }, { secure }).greet();
+    client.send(types.headers, whole, 1, post);
+    for (let i = 0; i < allowed; i++) client.send(types.ping, 0, 0, '00'.repeat(8));
+    expect(client.over).toBe(false);
+    expect(client.send(types.ping, 0, 0, '00'.repeat(8)).over).toBe(true);
   });
 
   test('refuses requests beyond the stream limit without affecting the connection', () => {

@@ -16,7 +16,7 @@
 import { ChurnMap } from '../base/churn-map.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import type { HttpHeaders, HttpLimits } from '../ports/http.ts';
-import { Abuse } from './abuse.ts';
+import { Abuse, assuredStreams, listenerStreamsMax } from './abuse.ts';
 import { type FieldBlock, FieldDecoder } from './field-decoder.ts';
 import {
   frameBytesMax,
@@ -65,12 +65,18 @@ export interface ConnectionHost {
   over(): void;
 }
 
+/** What the connections of one listener share. */
+export interface ListenerLoad {
+  streams: number;
+}
+
 export class ServerConnection implements StreamOwner {
   readonly peer: StreamPeer;
   readonly #limits: Required<HttpLimits>;
   readonly #host: ConnectionHost;
   readonly #decoder: FieldDecoder;
   readonly #abuse: Abuse;
+  readonly #load: ListenerLoad;
   readonly #out = new Outgoing();
   readonly #sender: ResponseSender;
   readonly #heads = new HeaderCache();
@@ -85,12 +91,18 @@ export class ServerConnection implements StreamOwner {
   #untoldBytes = 0;
   #block: { stream: number; endStream: boolean; frames: number; parts: Uint8Array[] } | undefined;
   #goingAway = false;
+  #writes = 0;
 
   constructor(
     host: ConnectionHost,
-    init: { readonly peer: StreamPeer; readonly limits: Required<HttpLimits> },
+    init: {
+      readonly peer: StreamPeer;
+      readonly limits: Required<HttpLimits>;
+      readonly load?: ListenerLoad;
+    },
   ) {
-    const { peer, limits } = init;
+    const { peer, limits, load = { streams: 0 } } = init;
+    this.#load = load;
     this.peer = peer;
     this.#host = host;
     this.#limits = limits;
@@ -135,6 +147,7 @@ export class ServerConnection implements StreamOwner {
 
   /** Returns the pending output. */
   take(): Uint8Array[] {
+    this.#writes++;
     return this.#out.take();
   }
 
@@ -174,12 +187,14 @@ export class ServerConnection implements StreamOwner {
       stream.close(false);
       this.#sender.forget(stream);
     }
+    this.#load.streams -= this.#streams.size;
     this.#streams.clear();
   }
 
   // The methods below are called by this connection's streams.
 
   sendFields(stream: ServerStream, status: number, headers: HttpHeaders, last: boolean): void {
+    stream.respondedInWrite = this.#writes;
     this.#sender.fields(stream, status, headers, last);
   }
 
@@ -341,7 +356,9 @@ export class ServerConnection implements StreamOwner {
     this.#lastStream = id;
     // The client may have opened the stream before it saw our GOAWAY.
     if (this.#goingAway) return this.#resetId(id, reasons.refused);
-    if (this.#streams.size >= this.#limits.streamsMax) {
+    const isCrowded =
+      this.#streams.size >= assuredStreams && this.#load.streams >= listenerStreamsMax;
+    if (isCrowded || this.#streams.size >= this.#limits.streamsMax) {
       this.#resetId(id, reasons.refused);
       if (this.#abuse.refused(this.#host.nowMs())) this.#tooManyResets();
       return;
@@ -361,6 +378,7 @@ export class ServerConnection implements StreamOwner {
       receiveWindowBytes: streamWindowBytes,
     });
     this.#streams.set(id, stream);
+    this.#load.streams++;
     // Set first, so that an immediate response does not reset an already complete request.
     stream.ended = endStream;
     if (fields.tooMany) stream.respondOnly(431, tooLongAnswer);
@@ -397,6 +415,8 @@ export class ServerConnection implements StreamOwner {
     const stream = this.#stream(id);
     if (stream === undefined) return;
     this.#close(stream, stream.answered && readUint32(payload, 0) === reasons.none);
+    // A client that waits for the response costs no more than one that makes ordinary calls.
+    if (stream.respondedInWrite < this.#writes) return;
     const { beganMs } = stream;
     const later = (this.#lastStream - id) / 2;
     if (this.#abuse.brokenOff(this.#host.nowMs(), { beganMs, later })) this.#tooManyResets();
@@ -428,6 +448,8 @@ export class ServerConnection implements StreamOwner {
     if (id !== settingIds.initialWindowBytes) return;
     if (value > windowBytesMax)
       return this.#fail(reasons.flowControl, 'flow-control window exceeds the maximum');
+    // This visits every stream, so a client with many may not do it often.
+    if (this.#streams.size > assuredStreams) this.#broken();
     const change = value - this.#initialWindowBytes;
     this.#initialWindowBytes = value;
     for (const stream of this.#streams.values()) {
@@ -444,7 +466,9 @@ export class ServerConnection implements StreamOwner {
     if ((flags & frameFlags.ack) !== 0) return this.#host.pinged();
     this.#out.ping(payload, true);
     this.#host.wake();
-    if (this.#abuse.pinged(this.#host.nowMs(), this.#streams.size)) {
+    // Without this limit, pings still count as frames without effect.
+    const isLimited = this.#limits.limitsSecurePings || !this.peer.secure;
+    if (isLimited && this.#abuse.pinged(this.#host.nowMs(), this.#streams.size)) {
       this.#fail(reasons.calm, 'too_many_pings');
     }
   }
@@ -493,7 +517,7 @@ export class ServerConnection implements StreamOwner {
   };
 
   #close(stream: ServerStream, whole: boolean): void {
-    this.#streams.take(stream.id);
+    if (this.#streams.take(stream.id) !== undefined) this.#load.streams--;
     this.#sender.forget(stream);
     stream.close(whole);
     this.#endIfDone();

@@ -57,6 +57,8 @@ export class ServerStream implements HttpExchange {
   #end: { readonly trailers: HttpHeaders | undefined } | undefined;
   #responded = false;
   #full = false;
+  /** The number of the connection's write that carries the response headers. */
+  respondedInWrite = Infinity;
   /** Whether the response has been sent completely. */
   answered = false;
 

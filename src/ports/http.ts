@@ -56,6 +56,8 @@ export interface HttpExchange {
    * @param protocol one of the subprotocols that the client offered
    */
   openSocket?(protocol?: string): HttpExchange;
+  /** Lifts the time limit for receiving the body, which is a stream of requests. */
+  keepOpen?(): void;
   /** Sets the event handlers. Call it once, in the callback that provided the exchange. */
   subscribe(events: ExchangeEvents): void;
   /** Suspends `received`, which applies backpressure to the client. */
@@ -79,7 +81,10 @@ export interface HttpLimits {
   readonly connectionsMax?: number;
   /** The timeout of the TLS handshake, and then of the client's first bytes. Default 5,000. */
   readonly handshakeTimeoutMs?: number;
-  /** The maximum number of concurrent requests per HTTP/2 connection. Default 4,096. */
+  /**
+   * The maximum number of concurrent requests per HTTP/2 connection. Default: none. Those beyond
+   * 4,096 are refused while the listener has 131,072.
+   */
   readonly streamsMax?: number;
   /** The maximum decoded size of a request's headers. Default 64 KiB. */
   readonly headerBytesMax?: number;
@@ -90,6 +95,8 @@ export interface HttpLimits {
    * `too_many_pings`. Default 5,000.
    */
   readonly pingIntervalMsMin?: number;
+  /** Whether `pingIntervalMsMin` also applies to connections with TLS. Default true. */
+  readonly limitsSecurePings?: boolean;
   /** How long a client may be idle before it is pinged. Default two hours. */
   readonly keepAliveIntervalMs?: number;
   /** How long to wait for the ping's response before disconnecting. Default 20,000. */
@@ -99,10 +106,11 @@ export interface HttpLimits {
 export const httpLimitDefaults: Required<HttpLimits> = {
   connectionsMax: 10_000,
   handshakeTimeoutMs: 5_000,
-  streamsMax: 4_096,
+  streamsMax: 2 ** 31 - 1,
   headerBytesMax: 65_536,
   bufferedBytesMax: 64 * 1024 * 1024,
   pingIntervalMsMin: 5_000,
+  limitsSecurePings: true,
   keepAliveIntervalMs: 7_200_000,
   keepAliveTimeoutMs: 20_000,
 };

@@ -125,7 +125,15 @@ export class EtcdFront {
     const bodyBytesMax = 2 * this.#messageBytesMax;
     const { unfinished, unsent } = this.grpc;
     const { clock } = this.#options;
-    answerByGateway(exchange, served, { bodyBytesMax, statusOfError, clock, unfinished, unsent });
+    const began = (called: string) => this.metrics.began(called, clock);
+    answerByGateway(exchange, served, {
+      bodyBytesMax,
+      statusOfError,
+      clock,
+      unfinished,
+      unsent,
+      began,
+    });
   }
 
   /** Handles a request on a metrics listener, which serves only the status endpoints. */

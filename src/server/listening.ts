@@ -33,6 +33,8 @@ export interface ListeningOptions {
 
 /** A set of open listeners. */
 export class Listening {
+  /** The certificates in use. @internal */
+  credentials: Credentials | undefined;
   readonly #listeners: readonly { readonly listener: HttpListener; readonly secure: boolean }[];
   readonly #stopWatching: Cancel | undefined;
 
@@ -66,8 +68,11 @@ export class Listening {
     }
     const use = (renewed: Credentials): void => {
       for (const { listener, secure } of open) if (secure) listener.reload(renewed);
+      listening.credentials = renewed;
     };
-    return new Listening(open, tls === undefined ? undefined : watchCredentials(host, tls, use));
+    const listening = new Listening(open, tls && watchCredentials(host, tls, use));
+    listening.credentials = credentials;
+    return listening;
   }
 
   /** The bound addresses, with their assigned ports. */

@@ -28,6 +28,7 @@ import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import { absentKv } from './absent-kv.ts';
 import { EtcdFront } from './etcd-front.ts';
+import { alertMetrics } from './http/alert-metrics.ts';
 import { DiskTimes, PeerLinks } from './http/metric-sources.ts';
 import { measured } from './measured-ports.ts';
 import { kvOptions, memberOptions } from './member-settings.ts';
@@ -222,7 +223,9 @@ async function openBehind(
       rights === 'off'
         ? undefined
         : new Ui({ member, kv, clock, readPage, hostNames, timeline, rights });
-    const front = frontOn(kv, ports, settings, ui);
+    const alerts = () =>
+      alertMetrics({ member, kv }, ports, [...reception.credentials, member.credentials]);
+    const front = frontOn(kv, ports, settings, { ui, alerts });
     reception.use(front);
     await reception.openToClients();
     const server = new Server({ member, kv, front, reception, stopWatching });
@@ -234,7 +237,12 @@ async function openBehind(
   }
 }
 
-function frontOn(kv: Kv, ports: WatchedPorts, settings: ServerSettings, ui?: Ui): EtcdFront {
+function frontOn(
+  kv: Kv,
+  ports: WatchedPorts,
+  settings: ServerSettings,
+  { ui, alerts }: { readonly ui?: Ui | undefined; readonly alerts?: () => Promise<string> } = {},
+): EtcdFront {
   return new EtcdFront({
     kv,
     ui,
@@ -250,6 +258,7 @@ function frontOn(kv: Kv, ports: WatchedPorts, settings: ServerSettings, ui?: Ui)
       process: ports.processStats,
       disk: ports.diskTimes,
       peers: new PeerLinks(() => kv.peers(), ports.clock),
+      alerts,
     },
   });
 }

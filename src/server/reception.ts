@@ -4,6 +4,7 @@
  * is ready, or after a timeout.
  */
 import type { HttpExchange } from '../ports/http.ts';
+import type { Credentials } from '../ports/streams.ts';
 import type { EtcdFront } from './etcd-front.ts';
 import { Listening, type ListeningHost, type ListeningOptions } from './listening.ts';
 import type { ServerSettings } from './settings/settings.ts';
@@ -15,7 +16,7 @@ export class Reception {
   readonly #pages: Listening[] = [];
   #front: EtcdFront;
   #clients: Promise<readonly Listening[]> | undefined;
-  #clientUrls: readonly string[] = [];
+  #openClients: readonly Listening[] = [];
 
   /** @param front handles requests until it is replaced */
   constructor(host: ListeningHost, settings: ServerSettings, front: EtcdFront) {
@@ -26,7 +27,12 @@ export class Reception {
 
   /** The client URLs, with their assigned ports. */
   get clientUrls(): readonly string[] {
-    return this.#clientUrls;
+    return this.#openClients[0]?.urls ?? [];
+  }
+
+  /** The certificates that the listeners use now. */
+  get credentials(): readonly (Credentials | undefined)[] {
+    return [...this.#openClients, ...this.#pages].map(({ credentials }) => credentials);
   }
 
   /** Opens the metrics listeners. Throws the errors of {@link Listening.open}. */
@@ -51,8 +57,7 @@ export class Reception {
    */
   async openToClients(): Promise<void> {
     this.#clients ??= this.#listenForClients();
-    const [first] = await this.#clients;
-    this.#clientUrls = first!.urls;
+    this.#openClients = await this.#clients;
   }
 
   /** Switches to another request handler, and ends the previous one's streams. */
@@ -91,7 +96,10 @@ export class Reception {
     // Like etcd, do not read certificates that no listener uses.
     const tls = what.endpoints.some(({ secure }) => secure) ? clientTls : undefined;
     const { keepAliveIntervalMs, keepAliveTimeoutMs } = this.#settings;
-    const limits = { streamsMax, pingIntervalMsMin, keepAliveIntervalMs, keepAliveTimeoutMs };
+    // etcd limits pings over TLS only on a port that serves nothing but gRPC.
+    const limitsSecurePings = this.#settings.listenClientHttp.length > 0;
+    const pings = { pingIntervalMsMin, limitsSecurePings, keepAliveIntervalMs, keepAliveTimeoutMs };
+    const limits = { streamsMax, ...pings };
     return Listening.open(this.#host, { ...what, tls, limits });
   }
 }

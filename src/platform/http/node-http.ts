@@ -101,6 +101,7 @@ class Connections {
   readonly #events: HttpListenerEvents;
   readonly #http1: Http1Connections;
   readonly #open = new Map<net.Socket, Open>();
+  readonly #load = { streams: 0 };
   #closing = false;
   #empty: (() => void) | undefined;
 
@@ -172,7 +173,7 @@ class Connections {
   }
 
   #serve2(socket: net.Socket): void {
-    this.#open.set(socket, serveHttp2(socket, this.#limits, this.#events));
+    this.#open.set(socket, serveHttp2(socket, this.#limits, this.#events, this.#load));
   }
 
   #serve1(socket: net.Socket): void {

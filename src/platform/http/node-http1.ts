@@ -178,7 +178,17 @@ export class Http1Connections {
       connection.exchanges--;
       if (connection.draining && connection.exchanges === 0) socket.destroy();
     });
-    return new Http1Exchange(message, response, { ...connection.peer, limits: this.#limits });
+    const exchange = new Http1Exchange(message, response, {
+      ...connection.peer,
+      limits: this.#limits,
+    });
+    const { timer } = connection;
+    exchange.keepOpen = () => {
+      clearTimeout(timer);
+      // A response that ends before its request leaves the connection unusable.
+      response.once('finish', () => message.complete || socket.destroySoon());
+    };
+    return exchange;
   }
 }
 
@@ -189,6 +199,7 @@ export class Http1Exchange implements HttpExchange {
   readonly secure: boolean;
   readonly certificate: PeerCertificate | null;
   openSocket?: (protocol?: string) => HttpExchange;
+  keepOpen?: () => void;
   readonly #message: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #limits: Required<HttpLimits>;

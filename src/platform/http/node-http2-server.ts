@@ -4,7 +4,7 @@
  * All output produced while handling one Node event is sent in one write.
  */
 import type net from 'node:net';
-import { ServerConnection } from '../../http2/server-connection.ts';
+import { type ListenerLoad, ServerConnection } from '../../http2/server-connection.ts';
 import type { ServerStream } from '../../http2/server-stream.ts';
 import type { HttpLimits, HttpListenerEvents } from '../../ports/http.ts';
 import { plainBytes } from '../plain-bytes.ts';
@@ -20,8 +20,9 @@ export function serveHttp2(
   socket: net.Socket,
   limits: Required<HttpLimits>,
   events: HttpListenerEvents,
+  load: ListenerLoad,
 ): { drain(): void; destroy(): void } {
-  return new Http2Socket(socket, limits, events);
+  return new Http2Socket(socket, limits, events, load);
 }
 
 class Http2Socket {
@@ -36,7 +37,12 @@ class Http2Socket {
   #draining = false;
   #bytesSeen = 0;
 
-  constructor(socket: net.Socket, limits: Required<HttpLimits>, events: HttpListenerEvents) {
+  constructor(
+    socket: net.Socket,
+    limits: Required<HttpLimits>,
+    events: HttpListenerEvents,
+    load: ListenerLoad,
+  ) {
     this.#socket = socket;
     this.#limits = limits;
     this.#events = events;
@@ -44,7 +50,7 @@ class Http2Socket {
     socket.allowHalfOpen = false;
     // Output is already batched per turn, so Nagle's algorithm would only add delay.
     socket.setNoDelay(true);
-    this.#connection = new ServerConnection(this, { peer: peerOf(socket), limits });
+    this.#connection = new ServerConnection(this, { peer: peerOf(socket), limits, load });
     this.#keepAlive = setInterval(() => this.#ping(), limits.keepAliveIntervalMs);
     this.#keepAlive.unref();
     socket.on('drain', () => this.#drained());

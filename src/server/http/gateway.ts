@@ -18,6 +18,7 @@ import type { Address } from '../../ports/streams.ts';
 import type { ServedMethod } from '../services/registry.ts';
 import { jsonOf } from './json-answer.ts';
 import { messageFromText } from './json-request.ts';
+import { JsonSplitter } from './json-splitter.ts';
 import { Outflow } from './outflow.ts';
 import { RequestBody } from './request-body.ts';
 
@@ -33,6 +34,8 @@ export interface GatewayHost {
   readonly unfinished: MemoryBudget;
   /** The memory budget for large unsent responses. */
   readonly unsent: MemoryBudget;
+  /** Counts a call, and returns a function to call with its status code when it ends. */
+  readonly began: (path: string) => (code: number) => void;
 }
 
 const httpStatuses: Readonly<Record<number, number>> = {
@@ -110,8 +113,12 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
   #handler: StreamHandler<AnyMessage> | undefined;
   readonly #body: RequestBody;
   readonly #outflow: Outflow;
-  #asked = false;
+  /** Present if the method takes a stream of requests. */
+  readonly #splitter: JsonSplitter | undefined;
+  /** Present once a request has reached the method. */
+  #ended: ((code: number) => void) | undefined;
   #responded = false;
+  #isHandlerBusy = false;
   over = false;
 
   constructor(exchange: HttpExchange, served: ServedMethod, host: CallContext) {
@@ -121,6 +128,7 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     this.path = `/${served.description.parent.typeName}/${served.description.name}`;
     this.metadata = host.metadata;
     this.remote = exchange.remote;
+    if (served.description.methodKind === 'bidi_streaming') this.#splitter = new JsonSplitter();
     const { origin } = exchange.request.headers;
     this.#headers = {
       ...json,
@@ -135,7 +143,9 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
       refuse: (why) => this.finish(statusOf('resource-exhausted', why)),
     });
     this.#outflow = new Outflow(exchange, host.clock, () => {
-      if (!this.over) this.#handler?.drained?.();
+      if (this.over) return;
+      if (this.#splitter !== undefined && !this.#isHandlerBusy) exchange.resume();
+      this.#handler?.drained?.();
     });
   }
 
@@ -149,10 +159,13 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
 
   start(): void {
     this.#exchange.subscribe({
-      received: (bytes) => {
-        if (!this.over) this.#body.add(bytes);
+      received: (bytes) => this.#receive(bytes),
+      ended: () => {
+        this.#take();
+        // The end of the body ends a keep-alive's request stream, but a watch keeps streaming.
+        if (!this.over && !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive'))
+          this.#handler?.ended();
       },
-      ended: () => this.#take(),
       messageBuffered: (bytes) => {
         if (!this.over) this.#body.reserve(bytes);
         return !this.over;
@@ -162,7 +175,7 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
       closed: () => {
         this.#outflow.close();
         this.#host.unsent.release(this);
-        this.#close();
+        this.#close(statusCodes.cancelled);
       },
     });
   }
@@ -178,7 +191,10 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     this.#respond();
     this.#host.unsent.hold(this, largeBytesOf(response));
     const around = kind === 'unary' ? {} : { before: '{"result":', behind: '}\n' };
-    return this.#outflow.write(jsonOf(description.output, response, around));
+    const isFlowing = this.#outflow.write(jsonOf(description.output, response, around));
+    // Take no more requests from a client that does not read the responses.
+    if (!isFlowing && this.#splitter !== undefined && !this.#host.isSocket) this.#exchange.pause();
+    return isFlowing;
   }
 
   #respond(status = 200): void {
@@ -195,32 +211,46 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     }
     if (this.#responded) this.#outflow.end();
     else this.#exchange.respondOnly(200, this.#headers);
-    this.#close();
+    this.#close(status.code);
   }
 
   pause(): void {
-    if (this.#host.isSocket) this.#exchange.pause();
+    this.#isHandlerBusy = true;
+    this.#exchange.pause();
   }
 
   resume(): void {
-    if (this.#host.isSocket) this.#exchange.resume();
+    this.#isHandlerBusy = false;
+    this.#exchange.resume();
   }
 
+  #receive(bytes: Uint8Array): void {
+    for (let from = 0; from < bytes.length && !this.over; ) {
+      const end = this.#splitter?.end(bytes, from) ?? -1;
+      if (end < 0) return this.#body.add(bytes.subarray(from));
+      this.#body.add(bytes.subarray(from, end));
+      if (this.#ended === undefined) this.#exchange.keepOpen?.();
+      this.#take();
+      from = end;
+    }
+  }
+
+  /** Passes the buffered request to the method. */
   #take(): void {
     const served = this.#served;
-    const { methodKind } = served.description;
-    const takesOne = methodKind === 'unary' || methodKind === 'server_streaming';
-    if (this.over || (takesOne && this.#asked)) return this.#body.drop();
-    this.#asked = true;
-    let requests: AnyMessage[];
+    const takesOne = this.#splitter === undefined;
+    if (this.over || (takesOne && this.#ended !== undefined)) return this.#body.drop();
+    let request: AnyMessage | undefined;
     try {
-      requests = this.#requests();
+      const text = this.#body.text();
+      if (takesOne || text.trim() !== '') request = messageFromText(served.description.input, text);
     } catch (error) {
       const reason = error instanceof QuorateError ? error.message : String(error);
       return this.finish(statusOf('invalid-argument', reason));
     }
+    this.#ended ??= this.#host.began(this.path);
     if (served.kind === 'unary') {
-      served.handler(requests[0]!, this).then(
+      served.handler(request!, this).then(
         (response) => {
           this.send(response);
           this.finish();
@@ -231,33 +261,16 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     }
     try {
       this.#handler ??= served.handler(this);
-      for (const request of requests) this.#handler.received(request);
-      // The end of the body ends a keep-alive's request stream, but a watch keeps streaming.
-      const isOver = !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive');
-      if (takesOne || isOver) this.#handler.ended();
+      if (request !== undefined) this.#handler.received(request);
+      if (takesOne) this.#handler.ended();
     } catch (error) {
       this.finish(this.#host.statusOfError(error));
     }
   }
 
-  /** Parses one request, or one per line for a client-streaming method. */
-  #requests(): AnyMessage[] {
-    const text = this.#body.text();
-    const { input, methodKind } = this.#served.description;
-    if (methodKind !== 'bidi_streaming') return [messageFromText(input, text)];
-    const lines = text.split('\n').filter((line) => line.trim() !== '');
-    try {
-      return lines.map((line) => messageFromText(input, line));
-    } catch (error) {
-      if (lines.length < 2) throw error;
-      // The text is not one request per line, so parse it as a single request that spans several
-      // lines.
-      return [messageFromText(input, text)];
-    }
-  }
-
-  #close(): void {
+  #close(code: number): void {
     if (this.over) return;
+    this.#ended?.(code);
     this.over = true;
     this.#body.drop();
     this.#controller.abort();

@@ -10,6 +10,8 @@ export interface MetricSources {
   readonly process?: () => ProcessStats;
   readonly disk?: DiskTimes;
   readonly peers?: PeerLinks;
+  /** More metrics, as Prometheus text. */
+  readonly alerts?: (() => Promise<string>) | undefined;
 }
 
 /** Disk latency histograms, under etcd's metric names for its WAL and backend. */

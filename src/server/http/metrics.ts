@@ -8,6 +8,7 @@ import { toldQuota } from '../../etcd/convert/responses.ts';
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import type { Kv, KvFigures } from '../../kv/api.ts';
 import { Counter, Gauge, Registry } from '../../member/monitoring/prometheus.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { ProcessStats } from '../../ports/process-stats.ts';
 import { headLines } from './histogram.ts';
 import type { MetricSources } from './metric-sources.ts';
@@ -154,13 +155,18 @@ export class ServerMetrics {
     for (const { path, type } of grpc.methods) this.#rpcs.known(path, type);
   }
 
+  /** Records a call of the gateway, and returns a function that ends it. @internal */
+  began(path: string, clock: Pick<Clock, 'monotonicMs'>): (code: number) => void {
+    return this.#rpcs.began(path, clock);
+  }
+
   /** Records a finished call. Formatting is deferred until the next scrape. */
   ended(call: EndedCall): void {
     this.#rpcs.ended(call);
   }
 
   async text(): Promise<{ readonly text: string; readonly type: string }> {
-    const { disk, peers } = this.#surroundings;
+    const { disk, peers, alerts } = this.#surroundings;
     const lines = [
       ...this.#rpcs.lines(this.#grpc),
       ...this.#traffic(),
@@ -168,7 +174,7 @@ export class ServerMetrics {
       ...(disk?.lines() ?? []),
       ...(peers?.lines() ?? []),
     ];
-    const text = `${await this.#registry.metrics()}${lines.join('\n')}\n`;
+    const text = `${await this.#registry.metrics()}${lines.join('\n')}\n${(await alerts?.()) ?? ''}`;
     return { text, type: this.#registry.contentType };
   }
 

@@ -1,6 +1,7 @@
 /** Counts gRPC calls under the Go library's metric names, which etcd dashboards use. */
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import { statusCodes } from '../../grpc/status.ts';
+import type { Clock } from '../../ports/clock.ts';
 import { Histogram, headLines } from './histogram.ts';
 
 /** The histogram buckets' upper bounds. */
@@ -23,6 +24,8 @@ interface MethodCounts {
   readonly type: EndedCall['type'];
   readonly codes: Map<number, number>;
   readonly durations: Histogram;
+  /** The gateway's calls in flight. */
+  open: number;
 }
 
 export class RpcCounts {
@@ -36,7 +39,19 @@ export class RpcCounts {
       type,
       codes: new Map([[statusCodes.ok, 0]]),
       durations: new Histogram(boundsMs),
+      open: 0,
     });
+  }
+
+  /** Counts a call of the gateway, and returns a function that ends it. */
+  began(path: string, clock: Pick<Clock, 'monotonicMs'>): (code: number) => void {
+    const counts = this.#methods.get(path)!;
+    const beganMs = clock.monotonicMs();
+    counts.open++;
+    return (code) => {
+      counts.open--;
+      this.ended({ path, type: counts.type, code, tookMs: clock.monotonicMs() - beganMs });
+    };
   }
 
   ended({ path, type, code, tookMs }: EndedCall): void {
@@ -55,8 +70,8 @@ export class RpcCounts {
     const begun = headLines(started, 'counter', 'RPCs started.');
     const ended = headLines(handled, 'counter', 'RPCs completed, successfully or not.');
     const took = headLines(seconds, 'histogram', 'Duration of unary RPCs in seconds.');
-    for (const [path, { labels, type, codes, durations }] of this.#methods) {
-      let count = callsByPath.get(path) ?? 0;
+    for (const [path, { labels, type, codes, durations, open }] of this.#methods) {
+      let count = open + (callsByPath.get(path) ?? 0);
       for (const [code, calls] of codes) {
         count += calls;
         ended.push(`${handled}{grpc_code="${codeNames[code] ?? 'Unknown'}",${labels}} ${calls}`);
