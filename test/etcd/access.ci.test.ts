@@ -12,8 +12,8 @@ import { methodOf } from '../../src/etcd/methods.ts';
 import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Status } from '../../src/grpc/status.ts';
 import { patienceMs } from '../processes/waiting.ts';
-import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
+import { Peer } from './peer.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -1,8 +1,9 @@
-/** Runs Debian's etcd 3.4 in its own process and directory, on free ports. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+/** Runs etcd, by default Debian's 3.4, in its own process and directory, on free ports. */
+import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 
@@ -15,6 +16,15 @@ export function hasEtcd(): boolean {
   return asks.every(([name, arg]) => spawnSync(name, [arg]).status === 0);
 }
 
+/** The path of a program of etcd 3.7, which is built first if necessary. */
+export async function etcd37(program: 'server' | 'etcdctl' | 'etcdutl'): Promise<string> {
+  const root = join(import.meta.dirname, '../..');
+  const path = join(root, '.cache/etcd-3.7', program);
+  if (!existsSync(path))
+    await promisify(execFile)(process.execPath, [join(root, 'scripts/build-etcd.mjs')]);
+  return path;
+}
+
 export class EtcdProcess {
   readonly endpoint: string;
   readonly port: number;
@@ -22,14 +32,18 @@ export class EtcdProcess {
   readonly #process: ChildProcess;
   #log = '';
 
-  private constructor(ports: readonly [number, number], directory: string, args: string[]) {
+  private constructor(
+    ports: readonly [number, number],
+    directory: string,
+    [program, ...args]: string[],
+  ) {
     const [client, peer] = ports;
     this.port = client;
     this.endpoint = `127.0.0.1:${client}`;
     this.directory = directory;
-    const clientUrl = `http://${this.endpoint}`;
+    const clientUrl = `${args.includes('--cert-file') ? 'https' : 'http'}://${this.endpoint}`;
     const peerUrl = `http://127.0.0.1:${peer}`;
-    this.#process = spawn('etcd', [
+    this.#process = spawn(program!, [
       ...['--name', 'real', '--data-dir', join(directory, 'data')],
       ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
       ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
@@ -44,9 +58,13 @@ export class EtcdProcess {
   }
 
   /** @param directory may contain a `data` directory to start from, such as a restored snapshot */
-  static async start(directory = newDirectory(), args: string[] = []): Promise<EtcdProcess> {
+  static async start(
+    directory = newDirectory(),
+    args: string[] = [],
+    program = 'etcd',
+  ): Promise<EtcdProcess> {
     const ports = (await freePorts(2)) as [number, number];
-    const started = new EtcdProcess(ports, directory, args);
+    const started = new EtcdProcess(ports, directory, [program, ...args]);
     await until('etcd to serve', () => {
       if (started.#process.exitCode !== null) throw new Error(`etcd has ended:\n${started.#log}`);
       return started.#log.includes('ready to serve client requests');

@@ -9,7 +9,7 @@ import { methodOf } from '../../src/etcd/methods.ts';
 import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ClientStream } from '../../src/grpc/client.ts';
 import { until } from '../processes/waiting.ts';
-import { Peer } from './differential/compare.ts';
+import { Peer } from './peer.ts';
 import { QuorateCluster } from './quorate-process.ts';
 
 const streamCount = 10;

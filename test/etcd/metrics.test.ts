@@ -1,13 +1,16 @@
 /** Metrics with etcd's names have the same meaning as in etcd. */
 
+import { readFileSync } from 'node:fs';
 import { create } from '@bufbuild/protobuf';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { methodOf } from '../../src/etcd/methods.ts';
 import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
 import { deleteRequest, type Kv, putRequest, txnRequest } from '../../src/server.ts';
+import { connectStore } from '../../src/store.ts';
 import { until } from '../processes/waiting.ts';
-import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
+import { Peer } from './peer.ts';
 
 let own: OwnServer;
 let kv: Kv;
@@ -96,4 +99,41 @@ test('reports an unlimited quota as -1', async () => {
   );
   peer.close();
   expect(status.dbSizeQuota).toBe(-1n);
+});
+
+test("counts the gateway's calls, by their status", async () => {
+  const labels = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"';
+  for (const body of ['{"key":"YQ=="}', '{"key":"YQ=="}', '{}', 'no request'])
+    await (await fetch(`http://${own.endpoint}/v3/kv/put`, { method: 'POST', body })).text();
+  expect(
+    await figures(
+      `grpc_server_started_total{${labels}}`,
+      `grpc_server_handled_total{grpc_code="OK",${labels}}`,
+      `grpc_server_handled_total{grpc_code="InvalidArgument",${labels}}`,
+    ),
+  ).toEqual([3, 2, 1]);
+});
+
+test('has the metric of every suggested alert', async () => {
+  const manual = readFileSync(`${import.meta.dirname}/../../docs/operations/monitoring.md`, 'utf8');
+  const names = manual.slice(manual.indexOf('### Suggested alerts')).match(/quorate_\w+/g)!;
+  expect(names.length).toBeGreaterThan(10);
+  const text = await page('/metrics');
+  expect(names.filter((name) => !text.includes(`# TYPE ${name} `))).toEqual([]);
+  expect(text).toMatch(/^quorate_group_has_leader\{group="kv"\} 1$/m);
+  expect(text).toMatch(/^quorate_store_quota_bytes \+Inf$/m);
+});
+
+test("sums up its clients' schedules without naming them", async () => {
+  const store = await connectStore({ endpoints: `http://${own.endpoint}`, logger: silentLogger });
+  onTestFinished(() => store.close());
+  await kv.put(putRequest('quorate/schedule/corrupt', 'null'));
+  const fail = () => Promise.reject(new Error('no report today'));
+  await store.schedule('secret-report', '0 0 1 1 *', fail, { attempts: 1 });
+  const names = ['quorate_schedule_last_run_failed', 'quorate_schedule_next_run_timestamp_seconds'];
+  await until('the next run', async () => (await figures(...names))[1]! > Date.now() / 1000);
+  expect((await figures(...names))[0]).toBe(0);
+  await store.runSchedule('secret-report');
+  await until('the failure', async () => (await figures(...names))[0] === 1);
+  expect(await page('/metrics')).not.toContain('secret-report');
 });

@@ -5,8 +5,8 @@ import { methodOf } from '../../src/etcd/methods.ts';
 import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import * as election from '../../src/etcd/proto/gen/v3electionpb/v3election_pb.ts';
 import { until } from '../processes/waiting.ts';
-import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
+import { Peer } from './peer.ts';
 
 let own: OwnServer;
 let peer: Peer;

@@ -12,8 +12,8 @@ import * as v1 from '../../src/etcd/proto/gen/grpc/reflection/v1/reflection_pb.t
 import * as v1alpha from '../../src/etcd/proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
 import { openServer, putRequest, readServerSettings } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
-import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
+import { Peer } from './peer.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

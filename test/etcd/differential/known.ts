@@ -1,113 +1,51 @@
 /**
- * The intended differences between Quorate and Debian's etcd 3.4, each with its reason. A test
- * keeps them in sync with the table in docs/reference/etcd-differences.md. The generator avoids requests that
- * would make the two servers' states diverge; those are tested separately.
+ * The intended differences from etcd 3.7. A test keeps them in sync with the table in
+ * docs/reference/etcd-differences.md.
  */
-import { create } from '@bufbuild/protobuf';
-import { methodOf } from '../../../src/etcd/methods.ts';
-import * as authpb from '../../../src/etcd/proto/gen/authpb/auth_pb.ts';
-import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import type { Answer } from './compare.ts';
-import type { AnyRequest } from './requests.ts';
+import { type AnyRequest, comparable, type Json } from './side.ts';
 
-export interface Known {
-  /** The name used in the documentation's table. */
-  readonly name: string;
-  /** Whether this known difference explains a mismatch found for a generated request. */
-  readonly covers?: (
-    request: AnyRequest,
-    answers: { readonly theirs: Answer; readonly ours: Answer },
-  ) => boolean;
-  /** An example request, with the start of each server's error text. No text means success. */
-  readonly example: {
-    readonly request: AnyRequest;
-    readonly theirs: string;
-    readonly ours: string;
-  };
+export interface Situation extends AnyRequest {
+  readonly ours: Json;
+  /** The caller's user was deleted or got a new password after the login, or never existed. */
+  readonly isRevoked: boolean;
 }
 
-const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
-const auth = pb.Auth.method;
-
-const withoutPermission: AnyRequest = {
-  method: methodOf(auth.roleGrantPermission) as never,
-  request: create(pb.AuthRoleGrantPermissionRequestSchema, { name: 'none' }),
+/** Requests that only Quorate rejects. They are not sent to etcd, so that the states stay equal. */
+export const stricter: Record<string, (situation: Situation) => boolean> = {
+  'an open-ended delete that overlaps a put': ({ json, ours }) =>
+    /duplicate key/.test(ours.message) &&
+    /"request_delete_range":\{[^}]*"range_end":"AA=="/.test(JSON.stringify(json)),
+  'a call without keys by a revoked login': ({ method, ours, isRevoked }) =>
+    isRevoked && !hasKeys(method) && /store is old|permission denied/.test(ours.message),
+  'an empty transaction': ({ method, json, ours }) =>
+    method.name === 'Txn' &&
+    !/"(key|range_end|request_(put|range|delete_range))"/.test(JSON.stringify(json)) &&
+    isAboutAccess(ours),
 };
 
-export const known: readonly Known[] = [
-  {
-    name: 'a role grant with no permission field',
-    covers: ({ method }, { ours }) =>
-      method.path.endsWith('/RoleGrantPermission') &&
-      ours.message === 'etcdserver: permission not given',
-    example: {
-      request: withoutPermission,
-      theirs: 'etcdserver: role name not found',
-      ours: 'etcdserver: permission not given',
-    },
+/** Requests that get different responses, with the same effect. */
+export const different: Record<string, (situation: Situation, theirs: Json) => boolean> = {
+  'a failed Lock or Election call': ({ method, ours }, theirs) =>
+    isCoordination(method) && theirs.code === 2 && theirs.message.endsWith(ours.message),
+  'a read of keys only': ({ method, json, ours }, theirs) => {
+    const text = (answer: Json) => comparable(method.name, answer).replace(/"lease":"-?\d+",/g, '');
+    return JSON.stringify(json).includes('keys_only') && text(ours) === text(theirs);
   },
-  {
-    name: 'a permission for a range that ends before it begins',
-    example: {
-      request: {
-        method: methodOf(auth.roleGrantPermission) as never,
-        request: create(pb.AuthRoleGrantPermissionRequestSchema, {
-          name: 'none',
-          perm: create(authpb.PermissionSchema, { key: bytes('b'), rangeEnd: bytes('a') }),
-        }),
-      },
-      theirs: 'etcdserver: role name not found',
-      ours: 'etcdserver: invalid auth management',
-    },
-  },
-  {
-    name: 'an open-ended delete that overlaps a put',
-    example: {
-      request: {
-        method: methodOf(pb.KV.method.txn) as never,
-        request: create(pb.TxnRequestSchema, {
-          success: [
-            { request: { case: 'requestPut', value: { key: bytes('k') } } },
-            {
-              request: {
-                case: 'requestDeleteRange',
-                value: { key: bytes('a'), rangeEnd: bytes('\0') },
-              },
-            },
-          ],
-        }),
-      },
-      theirs: '',
-      ours: 'etcdserver: duplicate key given in txn request',
-    },
-  },
-  {
-    name: 'an invalid sort order or target',
-    example: {
-      request: {
-        method: methodOf(pb.KV.method.range) as never,
-        request: create(pb.RangeRequestSchema, { key: bytes('a'), sortOrder: 7 as never }),
-      },
-      theirs: '',
-      ours: 'etcdserver: invalid sort option',
-    },
-  },
-  {
-    name: 'a method of a later version',
-    example: {
-      request: {
-        method: methodOf(auth.authStatus) as never,
-        request: create(pb.AuthStatusRequestSchema),
-      },
-      theirs: 'unknown method AuthStatus for service etcdserverpb.Auth',
-      ours: '',
-    },
-  },
-];
+  'HashKV at the compaction revision': ({ method, json, ours }, theirs) =>
+    method.name === 'HashKV' && ours.compact_revision === json.revision && !theirs.code,
+  // Two errors about access must be equal, because clients decide by them whether to log in again.
+  'a request that is wrong in two ways': ({ ours }, theirs) =>
+    ours.code > 0 && theirs.code > 0 && !(isAboutAccess(ours) && isAboutAccess(theirs)),
+};
 
-export function isKnown(
-  request: AnyRequest,
-  answers: { readonly theirs: Answer; readonly ours: Answer },
-): boolean {
-  return known.some(({ covers }) => covers?.(request, answers));
+function isAboutAccess({ message }: Json): boolean {
+  return /permission denied|store is old|auth token|user name is empty/.test(message);
+}
+
+function isCoordination({ parent }: AnyRequest['method']): boolean {
+  return parent.name === 'Lock' || parent.name === 'Election';
+}
+
+function hasKeys(method: AnyRequest['method']): boolean {
+  return isCoordination(method) || (method.parent.name === 'KV' && method.name !== 'Compact');
 }

@@ -2,30 +2,33 @@
  * Generates valid and invalid requests over a small set of keys, leases and revisions, so that they
  * interact. The same seed gives the same requests.
  */
-import { create, type DescMessage, type MessageInitShape } from '@bufbuild/protobuf';
+import {
+  create,
+  type DescMessage,
+  type DescMethod,
+  type MessageInitShape,
+  toJson,
+} from '@bufbuild/protobuf';
 import type { SeededRandom } from '../../../src/base/seeded-random.ts';
-import { methodOf } from '../../../src/etcd/methods.ts';
 import * as authpb from '../../../src/etcd/proto/gen/authpb/auth_pb.ts';
 import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import type { Method } from '../../../src/grpc/method.ts';
-
-/** A request that can be sent to either server. */
-export interface AnyRequest {
-  readonly method: Method<never, unknown>;
-  readonly request: unknown;
-}
+import { Election } from '../../../src/etcd/proto/gen/v3electionpb/v3election_pb.ts';
+import { Lock } from '../../../src/etcd/proto/gen/v3lockpb/v3lock_pb.ts';
+import { type AnyRequest, large } from './side.ts';
 
 const keys = ['', 'a', 'b', 'aa', 'ab', 'b0', 'c', '\0', '\xff', 'a\0'];
 const ends = ['', '', '', '\0', 'b', 'c', 'a', 'ac', '\xff\xff'];
 const values = ['', '1', '2', 'long'.repeat(50)];
-const names = ['', 'ann', 'bob', 'root', 'x'];
+/** Root is never changed, so that the run can always ask etcd as root. */
+const names = ['', 'ann', 'ann', 'bob', 'bob', 'x'];
 
-const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
+export const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
 
 export class RequestMaker {
   readonly #random: SeededRandom;
   /** The latest revision seen in a response. */
   revision = 1;
+  #locks = 0;
 
   constructor(random: SeededRandom) {
     this.#random = random;
@@ -34,33 +37,73 @@ export class RequestMaker {
   next(): AnyRequest {
     const { method: kv } = pb.KV;
     const { method: lease } = pb.Lease;
-    const roll = this.#random.below(100);
-    if (roll < 25) return ask(kv.put, pb.PutRequestSchema, this.#put());
-    if (roll < 50) return ask(kv.range, pb.RangeRequestSchema, this.#range());
-    if (roll < 58) return ask(kv.deleteRange, pb.DeleteRangeRequestSchema, this.#delete());
-    if (roll < 80) return ask(kv.txn, pb.TxnRequestSchema, this.#txn(2));
-    if (roll < 82) return ask(kv.compact, pb.CompactionRequestSchema, this.#compaction());
-    if (roll < 87) return ask(lease.leaseGrant, pb.LeaseGrantRequestSchema, this.#grant());
+    const roll = this.#random.below(150);
+    if (roll < 25) return ask(kv.put, this.#put());
+    if (roll < 50) return ask(kv.range, this.#range());
+    if (roll < 58) return ask(kv.deleteRange, this.#delete());
+    if (roll < 80) return ask(kv.txn, this.#txn(2));
+    if (roll < 82) return ask(kv.compact, this.#compaction());
+    if (roll < 87) return ask(lease.leaseGrant, this.#grant());
     if (roll < 89) {
-      return ask(lease.leaseRevoke, pb.LeaseRevokeRequestSchema, { ID: this.#lease() });
+      return ask(lease.leaseRevoke, { ID: this.#lease() });
     }
     if (roll < 92) {
       const ID = this.#lease();
-      return ask(lease.leaseTimeToLive, pb.LeaseTimeToLiveRequestSchema, { ID, keys: true });
+      return ask(lease.leaseTimeToLive, { ID, keys: true });
     }
-    if (roll < 93) return ask(lease.leaseLeases, pb.LeaseLeasesRequestSchema, {});
+    if (roll < 93) return ask(lease.leaseLeases, {});
+    if (roll < 96) return ask(lease.leaseKeepAlive, { ID: this.#lease() });
+    // etcd pages through a stream as if it were sorted by key, so other targets give wrong results.
+    if (roll < 101) return ask(kv.rangeStream, { ...this.#range(), sortTarget: 0 } as never);
+    if (roll < 113) return this.#maintenance();
+    if (roll < 118) return this.#coordination();
     return this.#access();
   }
 
-  /** A watch that starts at a past revision. */
-  watch(): MessageInitShape<typeof pb.WatchCreateRequestSchema> {
-    return {
+  #maintenance(): AnyRequest {
+    const { method } = pb.Maintenance;
+    const members = pb.Cluster.method;
+    return this.#pick([
+      ask(method.status, {}),
+      ask(method.hash, {}),
+      ask(method.hashKV, { revision: BigInt(this.revision + this.#random.below(2)) }),
+      ask(method.defragment, {}),
+      ask(method.moveLeader, { targetID: 7n }),
+      ask(method.alarm, { action: 0 }),
+      ask(method.alarm, { action: 1, memberID: 7n, alarm: 0 }),
+      ask(method.alarm, { action: 2, memberID: 7n, alarm: 1 }),
+      ask(members.memberList, { linearizable: this.#chance(2) }),
+      ask(members.memberRemove, { ID: 7n }),
+      ask(members.memberUpdate, { ID: 7n, peerURLs: ['http://127.0.0.1:1'] }),
+      ask(members.memberPromote, { ID: 7n }),
+    ]);
+  }
+
+  /** Each lock and campaign has a new name, so that no call waits. */
+  #coordination(): AnyRequest {
+    const last = bytes(`a${this.#locks}`);
+    const contender = { name: bytes(`a${++this.#locks}`), lease: this.#pick([1n, 2n, -5n]) };
+    const leader = { name: last, key: this.#key(), rev: this.#revision(), lease: 1n };
+    return this.#pick([
+      ask(Lock.method.lock, contender),
+      ask(Lock.method.unlock, { key: this.#key() }),
+      ask(Election.method.campaign, { ...contender, value: bytes('1') }),
+      ask(Election.method.leader, { name: last }),
+      ask(Election.method.resign, { leader }),
+    ]);
+  }
+
+  /** A watch that starts now or at a past revision. */
+  watch(): AnyRequest {
+    const value: MessageInitShape<typeof pb.WatchCreateRequestSchema> = {
       key: this.#key(),
       rangeEnd: this.#end(),
-      startRevision: BigInt(Math.max(1, this.revision - this.#random.below(60))),
+      startRevision: this.#revision(),
+      fragment: this.#chance(3),
       prevKv: this.#chance(2),
       filters: this.#chance(4) ? [this.#chance(2) ? 0 : 1] : [],
     };
+    return ask(pb.Watch.method.watch, { requestUnion: { case: 'createRequest', value } });
   }
 
   #pick<T>(list: readonly T[]): T {
@@ -76,12 +119,16 @@ export class RequestMaker {
     return bytes(this.#chance(30) ? '' : this.#pick(keys.slice(1)));
   }
 
+  #value(): string {
+    return this.#chance(12) ? large : this.#pick(values);
+  }
+
   #end(): Uint8Array {
     return bytes(this.#pick(ends));
   }
 
   #lease(): bigint {
-    return BigInt(this.#pick([0, 0, 1, 2, 3, 4, 77]));
+    return BigInt(this.#pick([0, 0, 1, 2, 3, -5, 77]));
   }
 
   /** Usually an existing revision, occasionally a future or invalid one. */
@@ -101,7 +148,7 @@ export class RequestMaker {
     const ignoreLease = this.#chance(10);
     return {
       key: this.#key(),
-      value: bytes(ignoreValue && !this.#chance(3) ? '' : this.#pick(values)),
+      value: bytes(ignoreValue && !this.#chance(3) ? '' : this.#value()),
       lease: ignoreLease && !this.#chance(3) ? 0n : this.#chance(3) ? this.#lease() : 0n,
       prevKv: this.#chance(3),
       ignoreValue,
@@ -186,77 +233,80 @@ export class RequestMaker {
 
   #grant(): MessageInitShape<typeof pb.LeaseGrantRequestSchema> {
     const TTL = BigInt(this.#pick([1000, 5000, 100_000, 9_000_000_001]));
-    return { ID: BigInt(1 + this.#random.below(5)), TTL };
+    return { ID: this.#pick([1n, 2n, 3n, -5n]), TTL };
   }
 
-  /** A request about users or roles. Authentication stays disabled. */
+  /** A request about users or roles. */
   #access(): AnyRequest {
     const { method } = pb.Auth;
     const name = this.#pick(names);
-    const role = this.#pick(names);
+    const role = this.#chance(8) ? 'root' : this.#pick(names);
     const key = this.#key();
     const rangeEnd = this.#end();
-    switch (this.#random.below(14)) {
+    switch (this.#random.below(19)) {
       case 0: {
-        const password = this.#pick(['', 'secret']);
-        return ask(method.userAdd, pb.AuthUserAddRequestSchema, { name, password });
+        const password = 'secret';
+        return ask(method.userAdd, { name, password });
       }
       case 1:
-        return ask(method.userGet, pb.AuthUserGetRequestSchema, { name });
+        return ask(method.userGet, { name });
       case 2:
-        return ask(method.userList, pb.AuthUserListRequestSchema, {});
+        return ask(method.userList, {});
       case 3:
-        return ask(method.userDelete, pb.AuthUserDeleteRequestSchema, { name });
+        return ask(method.userDelete, { name });
       case 4: {
         const password = 'other';
-        const schema = pb.AuthUserChangePasswordRequestSchema;
-        return ask(method.userChangePassword, schema, { name, password });
+        return ask(method.userChangePassword, { name, password });
       }
       case 5:
-        return ask(method.userGrantRole, pb.AuthUserGrantRoleRequestSchema, { user: name, role });
+        return ask(method.userGrantRole, { user: name, role });
       case 6:
-        return ask(method.userRevokeRole, pb.AuthUserRevokeRoleRequestSchema, { name, role });
+        return ask(method.userRevokeRole, { name, role });
       case 7:
-        return ask(method.roleAdd, pb.AuthRoleAddRequestSchema, { name: role });
+        return ask(method.roleAdd, { name: role });
       case 8:
-        return ask(method.roleGet, pb.AuthRoleGetRequestSchema, { role });
+        return ask(method.roleGet, { role });
       case 9:
-        return ask(method.roleList, pb.AuthRoleListRequestSchema, {});
+        return ask(method.roleList, {});
       case 10:
-        return ask(method.roleDelete, pb.AuthRoleDeleteRequestSchema, { role });
-      case 11: {
+        return ask(method.roleDelete, { role });
+      case 11:
+      case 13: {
         const permType = this.#pick([0, 1, 2] as const);
-        // Only valid ranges: etcd up to 3.4 accepts those that end before they begin (see
-        // `known.ts`).
         const [from, to] = this.#pick([
           ['a', ''],
           ['a', 'b'],
           ['b', '\0'],
           ['aa', 'c'],
+          ['b', 'a'],
         ]);
         const range = { key: bytes(from!), rangeEnd: bytes(to!) };
         const perm = create(authpb.PermissionSchema, { permType, ...range });
-        const schema = pb.AuthRoleGrantPermissionRequestSchema;
         const given = this.#chance(10) ? {} : { perm };
-        return ask(method.roleGrantPermission, schema, { name: role, ...given });
+        return ask(method.roleGrantPermission, { name: role, ...given });
       }
       case 12: {
-        const schema = pb.AuthRoleRevokePermissionRequestSchema;
-        return ask(method.roleRevokePermission, schema, { role, key, rangeEnd });
+        return ask(method.roleRevokePermission, { role, key, rangeEnd });
       }
+      case 14:
+        return ask(method.authStatus, {});
+      case 15:
+      case 16:
+        return ask(method.authEnable, {});
+      case 17:
+        return ask(method.authDisable, {});
       default: {
-        const password = 'secret';
-        return ask(method.authenticate, pb.AuthenticateRequestSchema, { name, password });
+        const password = this.#pick(['secret', 'other']);
+        return ask(method.authenticate, { name, password });
       }
     }
   }
 }
 
-/** `description` is the method's generated descriptor. */
-function ask<Input extends DescMessage>(
-  description: Parameters<typeof methodOf>[0],
-  schema: Input,
+export function ask<Input extends DescMessage>(
+  method: DescMethod & { readonly input: Input },
   init: MessageInitShape<Input>,
 ): AnyRequest {
-  return { method: methodOf(description) as never, request: create(schema, init) };
+  const json = toJson(method.input, create(method.input, init), { useProtoFieldName: true });
+  return { method, json: json as AnyRequest['json'] };
 }

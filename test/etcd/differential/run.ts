@@ -1,100 +1,168 @@
-/**
- * One differential run: sends requests in order, watches their history, and collects differences.
- */
-import { create } from '@bufbuild/protobuf';
+/** One differential run: a seeded program of calls by several users, on etcd and on Quorate. */
+import { expect } from 'vitest';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
-import { methodOf } from '../../../src/etcd/methods.ts';
 import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import { type Answer, comparable, describe, type Peer } from './compare.ts';
-import { isKnown } from './known.ts';
-import { type AnyRequest, RequestMaker } from './requests.ts';
+import { until } from '../../processes/waiting.ts';
+import { different, stricter } from './known.ts';
+import { ask, bytes, RequestMaker } from './requests.ts';
+import { type AnyRequest, comparable, type Json, type Login, large, type Side } from './side.ts';
+import { transcripts, type Watched, Watches } from './watches.ts';
 
-export interface Difference {
-  readonly index: number;
-  readonly request: string;
-  readonly theirs: Answer | unknown;
-  readonly ours: Answer | unknown;
+const auth = pb.Auth.method;
+const kv = pb.KV.method;
+const changesAccess = /^(Auth(En|Dis)able|(User|Role)(Add|Delete|Change|Grant|Revoke))/;
+
+export interface RunOptions {
+  readonly seed: number;
+  readonly steps: number;
+  readonly login: 'none' | 'simple' | 'jwt' | 'certificate';
+  /** The TLS options of a user, for logins by certificate. */
+  readonly tls: (user: string) => Login['tls'];
 }
 
-export interface Outcome {
-  readonly differences: readonly Difference[];
-  /** Counts of successes, rejections and watch events, to detect a run that exercised nothing. */
-  readonly answered: number;
-  readonly refused: number;
-  readonly events: number;
-}
+export class Run {
+  readonly counts = { answered: 0, refused: 0, known: 0 };
+  readonly watches: Watches;
+  /** etcd, then Quorate. */
+  readonly #sides: readonly [Side, Side];
+  readonly #options: RunOptions;
+  readonly #random: SeededRandom;
+  readonly #maker: RequestMaker;
+  readonly #passwords = new Map<string, string>();
+  /** Each user's last tokens, which are used until they are rejected, and sometimes longer. */
+  readonly #tokens = new Map<string, string[]>();
+  readonly #revoked = new Set<string>();
+  #isEnabled = false;
 
-/** Sends `count` requests to both. */
-export async function compareServers(
-  peers: { readonly theirs: Peer; readonly ours: Peer },
-  run: { readonly seed: number; readonly count: number; readonly differencesMax?: number },
-): Promise<Outcome> {
-  const { theirs, ours } = peers;
-  const { seed, count, differencesMax = 10 } = run;
-  const random = new SeededRandom(seed);
-  const maker = new RequestMaker(random);
-  const differences: Difference[] = [];
-  let [answered, refused, events] = [0, 0, 0];
-  for (let index = 0; index < count && differences.length < differencesMax; index++) {
-    const request = maker.next();
-    const [expected, found] = await Promise.all([theirs.answer(request), ours.answer(request)]);
-    if (expected.code === undefined) answered++;
-    else refused++;
-    maker.revision = Math.max(maker.revision, revisionOf(expected));
-    const same = JSON.stringify(expected) === JSON.stringify(found);
-    if (!same && !isKnown(request, { theirs: expected, ours: found })) {
-      differences.push({ index, request: describe(request), theirs: expected, ours: found });
+  constructor(sides: readonly [Side, Side], options: RunOptions) {
+    this.#sides = sides;
+    this.#options = options;
+    this.#random = new SeededRandom(options.seed);
+    this.#maker = new RequestMaker(this.#random);
+    this.watches = new Watches(sides);
+  }
+
+  /** Throws at the first difference that is not known. */
+  async play(): Promise<void> {
+    const { seed, steps, login } = this.#options;
+    if (seed % 3 === 1) await this.#burst();
+    if (login !== 'none') await this.#addUsers();
+    for (let step = 0; step < steps; step++) {
+      if (step === 30 && login !== 'none') await this.#call(ask(auth.authEnable, {}), 'root');
+      const user = ['root', 'root', 'root', 'ann', 'ann', 'bob', 'bob', 'x'][
+        this.#random.below(8)
+      ]!;
+      const roll = this.#random.below(100);
+      if (roll < 8) await this.#watch(this.#maker.watch(), user);
+      else if (roll < 10) this.watches.stall();
+      else await this.#call(this.#maker.next(), user);
     }
-    if (index % 100 !== 99) continue;
-    events += await compareWatches(peers, maker, { index, differences });
+    await this.watches.compare();
+    for (const watched of this.watches.live) this.watches.drop(watched);
   }
-  return { differences, answered, refused, events };
-}
 
-/** Compares a few historical watches, each terminated by a sentinel key. */
-async function compareWatches(
-  { theirs, ours }: { readonly theirs: Peer; readonly ours: Peer },
-  maker: RequestMaker,
-  into: { readonly index: number; readonly differences: Difference[] },
-): Promise<number> {
-  const { revision: until } = maker;
-  const watches = Array.from({ length: 5 }, () =>
-    create(pb.WatchCreateRequestSchema, {
-      ...maker.watch(),
-      key: new Uint8Array([1]),
-      rangeEnd: new Uint8Array(1),
-    }),
-  );
-  const end: AnyRequest = {
-    method: methodOf(pb.KV.method.put) as never,
-    request: create(pb.PutRequestSchema, {
-      key: new Uint8Array([255, 255]),
-      value: new Uint8Array(1),
-    }),
-  };
-  const deletion: AnyRequest = {
-    method: methodOf(pb.KV.method.deleteRange) as never,
-    request: create(pb.DeleteRangeRequestSchema, { key: new Uint8Array([255, 255]) }),
-  };
-  // Put and delete the sentinel key, so that each watch gets an event after `until` despite
-  // filters.
-  for (const each of [end, deletion]) await Promise.all([theirs.answer(each), ours.answer(each)]);
-  maker.revision += 2;
-  let events = 0;
-  for (const watch of watches) {
-    const [expected, found] = await Promise.all([
-      theirs.watch(watch, until),
-      ours.watch(watch, until),
-    ]);
-    events += expected.length;
-    if (JSON.stringify(expected) === JSON.stringify(found)) continue;
-    const request = `watch ${JSON.stringify(comparable(watch))}`;
-    into.differences.push({ index: into.index, request, theirs: expected, ours: found });
+  /** Writes 5 MB past a stalled watch, streams it, and deletes it past the same watch. */
+  async #burst(): Promise<void> {
+    const range = { key: bytes('z'), rangeEnd: bytes('{') };
+    const value = { ...range, prevKv: true };
+    const request = ask(pb.Watch.method.watch, { requestUnion: { case: 'createRequest', value } });
+    const watched = (await this.#watch(request, 'root'))!;
+    const keys = Array.from({ length: 50 }, (_, at) => bytes(`z${at}`));
+    this.watches.stall();
+    for (const key of keys) await this.#call(ask(kv.put, { key, value: bytes(large) }), 'root');
+    await this.#call(ask(kv.rangeStream, range), 'root');
+    for (const key of keys) await this.#call(ask(kv.deleteRange, { key }), 'root');
+    for (const call of watched.streams.calls) call.stall(false);
+    await until('the burst', () => transcripts(watched).every(({ length }) => length === 100));
+    await this.watches.compare();
+    this.watches.drop(watched);
+    expect(this.#sides[1].largestBytes, 'the largest message').toBeLessThan(4 * 2 ** 20);
   }
-  return events;
-}
 
-function revisionOf({ response }: Answer): number {
-  const header = (response as { header?: { revision?: string } } | undefined)?.header;
-  return Number(header?.revision ?? 0);
+  async #addUsers(): Promise<void> {
+    const ends = { root: '', ann: '\0', bob: 'b' };
+    for (const [name, end] of Object.entries(ends)) {
+      const perm = { permType: 2 as const, key: bytes('a'), rangeEnd: bytes(end) };
+      await this.#call(ask(auth.userAdd, { name, password: 'secret' }), 'root');
+      await this.#call(ask(auth.roleAdd, { name }), 'root');
+      await this.#call(ask(auth.roleGrantPermission, { name, perm }), 'root');
+      await this.#call(ask(auth.userGrantRole, { user: name, role: name }), 'root');
+    }
+  }
+
+  #logins(user: string): Login[] {
+    const tls = this.#options.tls(user);
+    return [0, 1].map((at) => ({ tls, token: this.#tokens.get(user)?.[at] }));
+  }
+
+  async #watch(request: AnyRequest, user: string): Promise<Watched | undefined> {
+    const reuse = this.#random.below(3) > 0;
+    const watched = await this.watches.create(request, { user, logins: this.#logins(user), reuse });
+    if (watched && !this.#isEnabled && this.#options.login !== 'certificate') watched.user = '';
+    // etcd cancels a compacted watch a moment later.
+    await this.watches.compare();
+    return watched;
+  }
+
+  async #call(request: AnyRequest, user: string): Promise<void> {
+    const { name } = request.method;
+    const disturbsWatches = name === 'Compact' || changesAccess.test(name);
+    if (disturbsWatches) await this.watches.compare();
+    const logins = this.#logins(user);
+    const ours = await this.#sides[1].answer(request, logins[1]);
+    const isRevoked = this.#revoked.has(user) || !this.#passwords.has(user);
+    const situation = { ...request, ours, isRevoked };
+    if (Object.values(stricter).some((covers) => covers(situation))) this.counts.known++;
+    else {
+      const theirs = await this.#sides[0].answer(request, logins[0]);
+      const [expected, found] = [comparable(name, theirs), comparable(name, ours)];
+      const isKnown = () => Object.values(different).some((covers) => covers(situation, theirs));
+      if (expected === found) this.counts[ours.code ? 'refused' : 'answered']++;
+      else if (isKnown()) this.counts.known++;
+      else
+        expect(found, `${name} as ${user}: ${JSON.stringify(request.json).slice(0, 900)}`).toBe(
+          expected,
+        );
+    }
+    this.#maker.revision = Math.max(this.#maker.revision, Number(ours.header?.revision ?? 0));
+    if (!ours.code && changesAccess.test(name)) await this.#accessChanged(request);
+    const isLoggedOut = /store is old|auth token|user name is empty/.test(ours.message);
+    if (isLoggedOut && this.#random.below(4) > 0) await this.#logIn(user);
+  }
+
+  async #logIn(name: string): Promise<void> {
+    const password = this.#passwords.get(name);
+    if (!this.#isEnabled || password === undefined || this.#options.login === 'certificate') return;
+    const request = ask(auth.authenticate, { name, password });
+    const answers = await Promise.all(this.#sides.map((side) => side.answer(request)));
+    expect(answers).toMatchObject([{ token: expect.any(String) }, { token: expect.any(String) }]);
+    this.#tokens.set(name, [answers[0]!.token, answers[1]!.token]);
+    this.#revoked.delete(name);
+  }
+
+  async #accessChanged({ method: { name }, json }: AnyRequest): Promise<void> {
+    if (name === 'AuthEnable' || name === 'AuthDisable') this.#isEnabled = name === 'AuthEnable';
+    if (name === 'UserAdd' || name === 'UserChangePassword')
+      this.#passwords.set(json.name, json.password);
+    if (name === 'UserDelete') this.#passwords.delete(json.name);
+    const byToken = this.#options.login !== 'certificate';
+    if (byToken && (name === 'UserDelete' || name === 'UserChangePassword'))
+      this.#revoked.add(json.name);
+    if (byToken && name === 'UserDelete')
+      for (const watched of this.watches.live) if (watched.user === json.name) watched.user = '';
+    if (this.#isEnabled) await this.watches.expectRevoked((watched) => this.#mayRead(watched));
+  }
+
+  /** Asks etcd whether a new login of the watch's user may read its range. */
+  async #mayRead({ user: name, range }: Watched): Promise<boolean> {
+    const password = this.#passwords.get(name);
+    if (password === undefined) return false;
+    const [etcd] = this.#sides;
+    const tls = this.#options.tls(name);
+    const { token }: Json = tls
+      ? {}
+      : await etcd.answer(ask(auth.authenticate, { name, password }));
+    const request = { method: kv.range, json: { ...range, count_only: true } };
+    return !(await etcd.answer(request, { tls, token })).code;
+  }
 }
