@@ -108,8 +108,8 @@ export class AuthService implements KvAuth {
 
   async userAdd(request: UserAddRequest, options: CallOptions = {}): Promise<void> {
     const { name, noPassword } = request;
-    if (name === '') throw new QuorateError('user-name-empty', 'the user name must not be empty');
     await this.#rejectEarly(options);
+    if (name === '') throw new QuorateError('user-name-empty', 'the user name must not be empty');
     const passwordHash = noPassword ? new Uint8Array() : await this.#hash(request);
     await this.#change({ type: 'user-add', name, passwordHash, noPassword }, options);
   }
