@@ -4,7 +4,9 @@
  */
 import http from 'node:http';
 import os from 'node:os';
+import path from 'node:path';
 import { type Gossip, type Member, openGossip } from 'quorate/gossip';
+import { readPeers, writePeers } from './peers-file.ts';
 import { firstState, isGreater, parseInteger, type State } from './state.ts';
 
 const notifyIntervalMs = 2_000;
@@ -17,6 +19,8 @@ const clusterAddress = process.env.CLUSTER_ADDR;
 const name = process.env.NODE_NAME ?? `${os.hostname()}-${address}`;
 const httpPort = port('HTTP_PORT', 8080);
 const gossipPort = port('GOSSIP_PORT', 7946);
+const peersPath =
+  process.env.PEERS_FILE ?? path.join(os.tmpdir(), `one-value-${address}-${gossipPort}.peers`);
 
 let state: State = firstState;
 
@@ -32,6 +36,7 @@ const server = http.createServer((request, response) => {
 });
 server.listen(httpPort, address);
 const ready = joinAndPull();
+void rememberPeers();
 const notifying = setInterval(() => void notifySome(), notifyIntervalMs);
 const reporting = setInterval(report, reportIntervalMs);
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void stop());
@@ -51,12 +56,12 @@ console.log(`one-value ${name} serves http://${address}:${httpPort}`);
 
 /** Joins and pulls the newest state, so that no `set` builds on a stale generation. */
 async function joinAndPull(): Promise<void> {
-  if (!clusterAddress) return;
+  const targets = new Set(readPeers(peersPath));
+  if (clusterAddress) {
+    targets.add(clusterAddress.includes(':') ? clusterAddress : `${clusterAddress}:${gossipPort}`);
+  }
   try {
-    const target = clusterAddress.includes(':')
-      ? clusterAddress
-      : `${clusterAddress}:${gossipPort}`;
-    await gossip.join([target]);
+    await gossip.join([...targets]);
   } catch (error) {
     console.error(`Joining failed, starting an own cluster: ${(error as Error).message}`);
     return;
@@ -79,6 +84,22 @@ async function joinAndPull(): Promise<void> {
     // One response is enough even if others were lost: any newer state is pushed to us later.
     if (missing.size < peers.length) return;
   }
+}
+
+async function rememberPeers(): Promise<void> {
+  for await (const { change } of gossip.members.changes()) {
+    if (change !== 'join' || stopped.signal.aborted) continue;
+    // Include those that are down now: they may be back before this member is.
+    const peers = [...gossip.members].filter((member) => member.name !== name);
+    writePeers(
+      peersPath,
+      peers.map((member) => `${hostOf(member)}:${member.address.port}`),
+    );
+  }
+}
+
+function hostOf({ address: { host } }: Member): string {
+  return host.includes(':') ? `[${host}]` : host;
 }
 
 function adoptIfNewer(offered: State, from: string): void {
@@ -138,12 +159,11 @@ async function notifySome(): Promise<void> {
 }
 
 async function notify(member: Member): Promise<void> {
-  const { host } = member.address;
-  const base = `http://${host.includes(':') ? `[${host}]` : host}:${member.tags.get('http') ?? 8080}`;
-  const path = `/notify/${state.value}/${state.generation}?notifier=${encodeURIComponent(name)}`;
+  const base = `http://${hostOf(member)}:${member.tags.get('http') ?? 8080}`;
+  const route = `/notify/${state.value}/${state.generation}?notifier=${encodeURIComponent(name)}`;
   try {
     const signal = AbortSignal.any([AbortSignal.timeout(notifyTimeoutMs), stopped.signal]);
-    const response = await fetch(base + path, { method: 'POST', signal });
+    const response = await fetch(base + route, { method: 'POST', signal });
     if (!response.ok) throw new Error(`status ${response.status}: ${await response.text()}`);
     await response.arrayBuffer();
   } catch (error) {

@@ -22,6 +22,7 @@ export function serve(stream: Stream, handle: Handler): void {
   const decoder = new TextDecoder();
   const encoder = new TextEncoder();
   let rest = '';
+  const responding = new Set<Promise<void>>();
   const send = (message: object): void => {
     stream.write([encoder.encode(`${stringify(message)}\n`)]);
     if (stream.bufferedBytes > unsentBytesMax) stream.destroy();
@@ -45,14 +46,26 @@ export function serve(stream: Stream, handle: Handler): void {
       send({ id, error: (error as Error).message });
     }
   };
+  const accept = (line: string): void => {
+    if (line.trim() === '') return;
+    const response = respond(line).finally(() => responding.delete(response));
+    responding.add(response);
+  };
   stream.subscribe({
     received(bytes) {
       const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n');
       rest = lines.pop()!;
       if (rest.length > lineBytesMax) return stream.destroy();
-      for (const line of lines) if (line.trim() !== '') void respond(line);
+      for (const line of lines) accept(line);
     },
-    ended: () => stream.end(),
+    // A client such as `nc` closes its sending side, and then waits for the responses.
+    ended() {
+      accept(rest);
+      void Promise.all(responding).then(() => {
+        const isSubscribed = listeners.length > 0;
+        if (!isSubscribed) stream.end();
+      });
+    },
     closed() {
       for (const listener of listeners.splice(0)) listener();
     },

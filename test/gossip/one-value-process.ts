@@ -1,5 +1,7 @@
 /** Runs a member of the built systems/one-value in its own process. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { until } from '../processes/waiting.ts';
 
@@ -17,6 +19,7 @@ export class OneValueProcess {
   readonly url: string;
   readonly name: string;
   readonly #process: ChildProcess;
+  readonly #folder = mkdtempSync(path.join(tmpdir(), 'quorate-one-value-'));
   #log = '';
 
   constructor(settings: OneValueSettings) {
@@ -26,6 +29,7 @@ export class OneValueProcess {
     this.#process = spawn(process.execPath, [programPath], {
       env: {
         PATH: process.env.PATH,
+        PEERS_FILE: path.join(this.#folder, 'peers'),
         NODE_NAME: this.name,
         ADVERTISE_ADDR: address,
         HTTP_PORT: String(httpPort),
@@ -33,6 +37,7 @@ export class OneValueProcess {
         ...(join === undefined ? {} : { CLUSTER_ADDR: join }),
       },
     });
+    this.#process.once('exit', () => rmSync(this.#folder, { recursive: true, force: true }));
     const note = (bytes: Buffer): void => {
       this.#log += bytes.toString();
     };
