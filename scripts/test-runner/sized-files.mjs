@@ -12,6 +12,7 @@ export const sizedFiles = [
   'test/corruption/flipped-bits.ci.test.ts',
   'test/etcd/differential.ci.test.ts',
   'test/gossip/interop.ci.test.ts',
+  'test/gossip/value-history.ci.test.ts',
   'test/package/examples.release.test.ts',
   'test/package/installed.release.test.ts',
   'test/package/nestjs.ci.test.ts',

@@ -116,7 +116,8 @@ export const errorRemedies: Readonly<
   'entry-too-large': 'Split the command.',
   'rpc-failed': 'Read `details.status` and the message of the server.',
   'rpc-unavailable': retryLater,
-  'gossip-values-full': 'Delete shared values that are no longer needed.',
+  'gossip-values-full':
+    'On all members, raise `values.entriesMax` or `values.bytesMax`, or lower `values.tombstoneMs`: a deleted key counts until its tombstone expires.',
   'gossip-value-too-large': 'Share a smaller value, or a reference to the data.',
   'gossip-snapshot-damaged': 'Delete the snapshot file, and join with an address.',
   'gossip-join-failed': 'Check the addresses in `details.failures`, and the key.',

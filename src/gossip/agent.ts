@@ -18,6 +18,7 @@ import type {
   QueryKey,
 } from '../swim/api.ts';
 import { type Coordinate, estimateRoundTripMs } from '../swim/coordinate.ts';
+import { validText } from '../swim/wire/text.ts';
 import { formatAddress } from './address.ts';
 import type {
   CloseReason,
@@ -32,11 +33,11 @@ import type {
   QueryOptions,
 } from './api.ts';
 import { joinOptionNames } from './call-options.ts';
-import { keyBytes, type ResolvedConfig } from './config.ts';
+import { keyBytes, type ResolvedConfig, readTags } from './config.ts';
 import type { Driver, OwnEffect } from './driver.ts';
 import { EventHub } from './event-hub.ts';
 import type { AgentEvent, UserEvent } from './events.ts';
-import { joinFailed, resolveAddresses } from './joining.ts';
+import { type JoinAttempt, joinResult, resolveAddresses } from './joining.ts';
 import type { LogTail } from './log-tail.ts';
 import { MembersView } from './members-view.ts';
 import { PendingCommands } from './pending-commands.ts';
@@ -57,7 +58,7 @@ export interface AgentOptions {
   readonly streams: Streams;
   readonly log: LogTail;
   /** Callbacks that let the agent's owner persist the keyring and the snapshot. */
-  readonly keysChanged: (keys: readonly Uint8Array[]) => void;
+  readonly saveKeys: (keys: readonly Uint8Array[]) => Promise<Error | null>;
   readonly stateChanged: () => void;
   /** Releases the agent's resources. `left` is true after a graceful leave. */
   readonly release: (left: boolean) => Promise<void>;
@@ -77,8 +78,10 @@ export class Agent implements Gossip {
   readonly #hub: EventHub;
   readonly #requests: PendingCommands;
   readonly #queries: Queries;
-  /** The other live members that share values, updated from membership events. */
-  readonly #valuesPeers = new Set<string>();
+  /** Members that have exchanged values with us since they last changed. Their tag may be late. */
+  readonly #contacted = new Set<string>();
+  /** The joins in flight. */
+  readonly #joins = new Set<Promise<unknown>>();
   #driver: Driver | undefined;
   #tags: ReadonlyMap<string, string>;
   #closing: Promise<void> | undefined;
@@ -118,7 +121,9 @@ export class Agent implements Gossip {
       fanout: config.settings.gossipNodes,
       retransmitMult: config.settings.retransmitMult,
       gossipIntervalMs: config.settings.gossipIntervalMs,
-      peers: () => [...this.#valuesPeers],
+      peers: () => this.#valuesPeers(),
+      joins: () => [...this.#joins],
+      handOverMs: config.settings.broadcastTimeoutMs,
       send: ({ to, bytes }) => this.#sendValues(to, bytes),
       awake: () => this.#announceTags(true),
       warn: (message, fields) => options.log.write('warn', message, fields),
@@ -131,28 +136,20 @@ export class Agent implements Gossip {
   }
 
   async join(addresses: readonly string[], options: JoinOptions = {}): Promise<JoinResult> {
-    options = readOptions(options, joinOptionNames);
-    options.signal?.throwIfAborted();
-    this.#running();
-    const { streams, address: own } = this.#options;
-    const { found, failures } = await resolveAddresses(streams, addresses, own);
-    if (addresses.length === 0) return { joined: 0, failures };
-    if (found.length === 0) throw joinFailed(failures);
-    const ignoreOldEvents = options.ignoreOldEvents ?? this.#options.config.ignoreOldEvents;
-    const outcome = await this.#requests.ask(
-      (request) => ({ type: 'join', request, addresses: found, ignoreOldEvents }),
-      options.signal,
+    return joinResult(await this.tryJoin(addresses, readOptions(options, joinOptionNames)));
+  }
+
+  /** Like {@link join}, but resolves if all fail. It skips the `known` addresses. */
+  tryJoin(
+    addresses: readonly string[],
+    options: JoinOptions,
+    known: ReadonlySet<string> = new Set(),
+  ): Promise<JoinAttempt> {
+    const attempt = this.#join(addresses, options, known).finally(() =>
+      this.#joins.delete(attempt),
     );
-    assert(outcome.type === 'join', 'unexpected result type for a join');
-    const all = [
-      ...failures,
-      ...outcome.failures.map(({ address, reason }) => ({
-        address: formatAddress(address),
-        reason,
-      })),
-    ];
-    if (outcome.joined === 0) throw joinFailed(all);
-    return { joined: outcome.joined, failures: all };
+    this.#joins.add(attempt);
+    return attempt;
   }
 
   async leave(): Promise<void> {
@@ -176,7 +173,7 @@ export class Agent implements Gossip {
   }
 
   setTags(tags: Readonly<Record<string, string>>): void {
-    this.replaceTags(new Map(Object.entries(tags)));
+    this.replaceTags(readTags(tags));
   }
 
   event(
@@ -186,7 +183,12 @@ export class Agent implements Gossip {
   ): void {
     options = readOptions(options, { coalesce: true });
     const { coalesce = false } = options;
-    this.#command({ type: 'user-event', name, payload: bytesOf(payload), coalesce });
+    this.#command({
+      type: 'user-event',
+      name: validText(name),
+      payload: bytesOf(payload),
+      coalesce,
+    });
   }
 
   events(options: EventsOptions = {}): AsyncIterableIterator<UserEvent> {
@@ -312,7 +314,13 @@ export class Agent implements Gossip {
         // Shared values sync through their own messages, not through push/pull.
         return;
       case 'keyring':
-        this.#options.keysChanged(effect.keys);
+        void this.#options.saveKeys(effect.keys).then((error) => {
+          this.#driver?.handle({
+            type: 'keyring-saved',
+            change: effect.change,
+            error: error?.message,
+          });
+        });
         return;
       case 'shutdown':
         this.#options.log.write('error', 'stopping the gossip agent after a fatal error', {
@@ -329,7 +337,35 @@ export class Agent implements Gossip {
     }
   }
 
+  async #join(
+    addresses: readonly string[],
+    options: JoinOptions,
+    known: ReadonlySet<string>,
+  ): Promise<JoinAttempt> {
+    options.signal?.throwIfAborted();
+    this.#running();
+    const { found, failures } = await resolveAddresses(
+      this.#options.streams,
+      addresses,
+      this.address,
+    );
+    const unknown = found.filter((address) => !known.has(formatAddress(address)));
+    if (unknown.length === 0) return { joined: 0, failures };
+    const ignoreOldEvents = options.ignoreOldEvents ?? this.#options.config.ignoreOldEvents;
+    const outcome = await this.#requests.ask(
+      (request) => ({ type: 'join', request, addresses: unknown, ignoreOldEvents }),
+      options.signal,
+    );
+    assert(outcome.type === 'join', 'unexpected result type for a join');
+    const later = outcome.failures.map((each) => ({
+      ...each,
+      address: formatAddress(each.address),
+    }));
+    return { joined: outcome.joined, failures: [...failures, ...later] };
+  }
+
   async #leaveCluster(): Promise<void> {
+    if (this.#values.isAwake) await this.#values.handOver();
     this.#values.close();
     await this.#requests.ask((request) => ({ type: 'leave', request }));
   }
@@ -362,7 +398,8 @@ export class Agent implements Gossip {
    */
   #sendValues(to: string, payload: Uint8Array): void {
     const driver = this.#running();
-    if (driver.core.state !== 'running' || !this.#valuesPeers.has(to)) return;
+    if (driver.core.state !== 'running' || !isPresent(driver.core.member(to))) return;
+    this.#contacted.add(to);
     const reliable = payload.length > this.#options.config.values.packetBytesMax;
     driver.handle({ type: 'send-direct', to, payload, reliable });
   }
@@ -378,20 +415,21 @@ export class Agent implements Gossip {
     const level = change === 'update' ? 'debug' : 'info';
     log.write(level, `member ${change}: ${member.name} ${formatAddress(member.address)}`);
     this.#options.stateChanged();
-    this.#trackValuesPeer(member, change === 'reap');
+    this.#contacted.delete(member.name);
+    if (this.#isValuesPeer(member)) this.#values.peerChanged(member.name);
     this.#view.publish({ change, member });
     this.#hub.emit(event);
   }
 
-  #trackValuesPeer(member: Member, reaped: boolean): void {
-    if (member.name === this.name) return;
-    const shares = !reaped && member.status === 'alive' && member.tags.has(valuesTag);
-    if (!shares) {
-      this.#valuesPeers.delete(member.name);
-    } else if (!this.#valuesPeers.has(member.name)) {
-      this.#valuesPeers.add(member.name);
-      this.#values.peerJoined(member.name);
-    }
+  /** Returns the other members that share values. One that seems to be leaving may have returned. */
+  #valuesPeers(): string[] {
+    const members = this.#driver?.core.members() ?? [];
+    return members.filter((member) => this.#isValuesPeer(member)).map(({ name }) => name);
+  }
+
+  #isValuesPeer(member: Member): boolean {
+    const shares = member.tags.has(valuesTag) || this.#contacted.has(member.name);
+    return shares && member.name !== this.name && isPresent(member);
   }
 
   #asked(effect: Extract<OwnEffect, { type: 'query' }>): void {
@@ -401,4 +439,8 @@ export class Agent implements Gossip {
     this.#hub.emit({ type: 'query', ...query });
     this.#queries.received(query);
   }
+}
+
+function isPresent(member: Member | undefined): boolean {
+  return member?.status === 'alive' || member?.status === 'leaving';
 }

@@ -21,8 +21,8 @@ export interface GossipConfig {
   /** The `host:port` that other members connect to. Default: the bound address. */
   readonly advertise?: string;
   /**
-   * Members to join at startup. `openGossip` rejects with `gossip-join-failed` if all fail.
-   * Default: none.
+   * Members to join at startup. `openGossip` rejects with `gossip-join-failed` if all fail. If the
+   * list includes this member and no other responds, it opens alone and keeps trying. Default: none.
    */
   readonly join?: readonly string[];
   /** Members to join in the background, retrying until one succeeds. Default: none. */
@@ -83,7 +83,10 @@ export interface ValuesConfig {
   readonly valueBytesMax?: number;
   /** How long the tombstone of a deleted key is retained. Default 24 hours. */
   readonly tombstoneMs?: number;
-  /** How far another member's clock may be ahead of the local one. Default 5 minutes. */
+  /**
+   * How far another member's clock may be ahead of the local one. Default 5 minutes, or
+   * `tombstoneMs` if that is less.
+   */
   readonly driftMaxMs?: number;
   /**
    * The interval of anti-entropy with a random member. Default 10 s (`lan`), 20 s (`wan`) or 5 s
@@ -175,7 +178,10 @@ export interface Gossip {
    * Joins through `host:port` addresses, resolving names. Throws `gossip-join-failed` if all fail.
    */
   join(addresses: readonly string[], options?: JoinOptions): Promise<JoinResult>;
-  /** Leaves gracefully, so that the others see `left` and not `failed`; then closes. */
+  /**
+   * Passes shared values on and leaves gracefully, so that the others see `left` and not `failed`;
+   * then closes.
+   */
   leave(): Promise<void>;
   /** Stops immediately and releases all resources. Other members will see this one as failed. */
   close(): Promise<void>;
@@ -206,8 +212,9 @@ export interface Gossip {
   /** A map shared by all members that open it. */
   map<T>(name: string): SharedMap<T>;
   /**
-   * Pulls newer shared values from one live member. Resolves with that member's name, or undefined
-   * if there is none.
+   * Pulls newer shared values from a member that has caught up, or else from all live members.
+   * Resolves with the last one's name, or undefined if there is none. Throws `timeout` if a live
+   * member that it needs does not respond for 60 seconds.
    */
   pullValues(options?: { signal?: AbortSignal }): Promise<string | undefined>;
 

@@ -4,6 +4,7 @@ import { invalid } from '../base/invalid.ts';
 import type { Address } from '../ports/streams.ts';
 import { lanSettings, localSettings, wanSettings } from '../swim/presets.ts';
 import { type GossipSettings, validateSettings } from '../swim/settings.ts';
+import { validText } from '../swim/wire/text.ts';
 import { gossipPort, isLoopback, isWildcard, parseAddress, rpcPort } from './address.ts';
 import type { GossipConfig, RetryJoin } from './api.ts';
 import { decodeBase64 } from './rpc/operation.ts';
@@ -50,7 +51,7 @@ export interface ResolvedConfig {
 
 /** Checks `config`. Throws `invalid-config`, or `insecure-listener` under strict security. */
 export function resolveConfig(config: GossipConfig, hostName: string): ResolvedConfig {
-  const name = config.name ?? hostName;
+  const name = validText(config.name ?? hostName);
   if (name.length < 1 || name.length > nameCharactersMax) {
     throw invalid(`name must have 1 … ${nameCharactersMax} characters`);
   }
@@ -80,7 +81,7 @@ export function resolveConfig(config: GossipConfig, hostName: string): ResolvedC
     join: config.join ?? [],
     retryJoin: resolveRetryJoin(config.retryJoin),
     ignoreOldEvents: config.ignoreOldEvents ?? true,
-    tags: new Map(Object.entries(config.tags ?? {})),
+    tags: readTags(config.tags ?? {}),
     key: config.key === undefined ? undefined : keyBytes(config.key),
     settings,
     rpc,
@@ -93,6 +94,12 @@ export function resolveConfig(config: GossipConfig, hostName: string): ResolvedC
     },
     warnings: checkSecurity(config, bind, rpc, encrypted),
   };
+}
+
+/** Converts tags to text. One without a value, as from an unset variable, is left out. */
+export function readTags(tags: Readonly<Record<string, unknown>>): Map<string, string> {
+  const given = Object.entries(tags).filter(([, value]) => value !== undefined && value !== null);
+  return new Map(given.map(([name, value]) => [validText(name), validText(value)]));
 }
 
 /** Decodes a key. Throws `invalid-config` unless it has 16, 24 or 32 bytes. */
@@ -117,12 +124,13 @@ function resolveValues(
   values: NonNullable<GossipConfig['values']>,
   compareIntervalMs: number,
 ): Omit<ResolvedConfig['values'], 'packetBytesMax'> {
+  const tombstoneMs = values.tombstoneMs ?? 86_400_000;
   const resolved = {
     entriesMax: values.entriesMax ?? 10_000,
     bytesMax: values.bytesMax ?? 4 * 1024 * 1024,
     valueBytesMax: values.valueBytesMax ?? 64 * 1024,
-    tombstoneMs: values.tombstoneMs ?? 86_400_000,
-    driftMaxMs: values.driftMaxMs ?? 300_000,
+    tombstoneMs,
+    driftMaxMs: values.driftMaxMs ?? Math.min(300_000, tombstoneMs),
     compareIntervalMs: values.compareIntervalMs ?? compareIntervalMs,
   };
   inRange('values.entriesMax', resolved.entriesMax, 1, 100_000);

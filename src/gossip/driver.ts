@@ -163,7 +163,12 @@ export class Driver {
         delete open.cancelConnect;
         if (answer instanceof Error) {
           this.#open.delete(effect.stream);
-          this.handle({ type: 'stream-closed', stream: effect.stream, error: answer.message });
+          this.handle({
+            type: 'stream-closed',
+            stream: effect.stream,
+            error: answer.message,
+            neverOpened: true,
+          });
           return;
         }
         open.stream = answer;

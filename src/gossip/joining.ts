@@ -4,19 +4,32 @@ import { wrongValue } from '../base/known-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Address, Streams } from '../ports/streams.ts';
+import type { ExchangeFailure } from '../swim/api.ts';
+import { ownAddress } from '../swim/exchanges.ts';
+import { sameAddress } from '../swim/member-table.ts';
 import { gossipPort, parseAddress } from './address.ts';
 import type { JoinResult } from './api.ts';
+
+/** An address that was not joined. */
+export interface JoinFailure extends ExchangeFailure {
+  readonly address: string;
+}
+
+/** The outcome of one attempt to join. */
+export interface JoinAttempt {
+  readonly joined: number;
+  readonly failures: readonly JoinFailure[];
+}
 
 /** The resolved numeric addresses, and the resolution failures. */
 export interface ResolvedAddresses {
   readonly found: readonly Address[];
-  readonly failures: JoinResult['failures'];
+  readonly failures: readonly JoinFailure[];
 }
 
 /**
  * Parses and resolves `host[:port]` strings. Rejects with `invalid-config` if one is malformed. The
- * member's `own` address is excluded: all members may share one join list, and the first to start
- * must not count joining itself as success and stop retrying.
+ * member's `own` address counts as a failure, because all members may share one join list.
  */
 export async function resolveAddresses(
   streams: Streams,
@@ -27,17 +40,17 @@ export async function resolveAddresses(
   const defaults = { host: '127.0.0.1', port: gossipPort };
   const parsed = texts.map((text) => ({ text, address: parseAddress(text, defaults, 'join') }));
   const found: Address[] = [];
-  const failures: { address: string; reason: string }[] = [];
+  const failures: JoinFailure[] = [];
   await Promise.all(
-    parsed.map(async ({ text, address }) => {
-      const hosts = await resolve(streams, address.host);
-      if (hosts instanceof QuorateError) failures.push({ address: text, reason: hosts.message });
-      else {
-        for (const host of hosts) {
-          if (host !== own.host || address.port !== own.port) {
-            found.push({ host, port: address.port });
-          } else failures.push({ address: text, reason: "the address is this member's own" });
-        }
+    parsed.map(async ({ text, address: { host: name, port } }) => {
+      const hosts = await resolve(streams, name);
+      if (hosts instanceof QuorateError) {
+        failures.push({ address: text, kind: 'silent', reason: hosts.message });
+        return;
+      }
+      for (const host of hosts) {
+        if (sameAddress({ host, port }, own)) failures.push({ address: text, ...ownAddress });
+        else found.push({ host, port });
       }
     }),
   );
@@ -50,12 +63,21 @@ function resolve(streams: Streams, host: string): Promise<readonly string[] | Qu
   });
 }
 
-/** Returns the error for a join in which every address failed. */
-export function joinFailed(failures: JoinResult['failures']): QuorateError {
-  const reasons = failures.map(({ address, reason }) => `${address}: ${reason}`).join('; ');
-  return new QuorateError('gossip-join-failed', `could not join any member: ${reasons}`, {
-    details: { failures },
-  });
+/** Returns the attempt as the application sees it. Throws `gossip-join-failed` if all failed. */
+export function joinResult(attempt: JoinAttempt): JoinResult {
+  const failures = attempt.failures.map(({ address, reason }) => ({ address, reason }));
+  if (attempt.joined > 0 || failures.length === 0) return { joined: attempt.joined, failures };
+  const remedy = failedAs(attempt, 'rejected') ? '. Check that the key and label match' : '';
+  const message = `could not join any member: ${describeFailures(attempt)}${remedy}`;
+  throw new QuorateError('gossip-join-failed', message, { details: { failures } });
+}
+
+export function failedAs({ failures }: JoinAttempt, kind: JoinFailure['kind']): boolean {
+  return failures.some((failure) => failure.kind === kind);
+}
+
+export function describeFailures({ failures }: JoinAttempt): string {
+  return failures.map(({ address, reason }) => `${address}: ${reason}`).join('; ');
 }
 
 /** Options of {@link keepJoining}. */

@@ -29,7 +29,7 @@ export class KeyringWriter {
   readonly #path: string;
   readonly #failed: (error: QuorateError) => void;
   #waiting: readonly Uint8Array[] | undefined;
-  #writing: Promise<void> | undefined;
+  #last: Promise<QuorateError | null> = Promise.resolve(null);
 
   constructor(disk: Disk, path: string, failed: (error: QuorateError) => void) {
     this.#disk = disk;
@@ -37,29 +37,27 @@ export class KeyringWriter {
     this.#failed = failed;
   }
 
-  /** Schedules a write of these keys. */
-  write(keys: readonly Uint8Array[]): void {
+  /** Resolves once these keys or later ones are saved, or with the error if they are not. */
+  write(keys: readonly Uint8Array[]): Promise<QuorateError | null> {
+    if (this.#waiting === undefined) this.#last = this.#last.then(() => this.#writeWaiting());
     this.#waiting = keys;
-    this.#writing ??= this.#writeAll();
+    return this.#last;
   }
 
   /** Waits for pending writes. */
   async close(): Promise<void> {
-    await this.#writing;
+    await this.#last;
   }
 
-  async #writeAll(): Promise<void> {
-    for (let keys = this.#waiting; keys !== undefined; keys = this.#waiting) {
-      this.#waiting = undefined;
-      const content = encodeKeyring(keys);
-      await new Promise<void>((resolve) => {
-        this.#disk.writeAtomically(this.#path, content, (error) => {
-          if (error !== null) this.#failed(error);
-          resolve();
-        });
+  #writeWaiting(): Promise<QuorateError | null> {
+    const content = encodeKeyring(this.#waiting!);
+    this.#waiting = undefined;
+    return new Promise((resolve) => {
+      this.#disk.writeAtomically(this.#path, content, (error) => {
+        if (error !== null) this.#failed(error);
+        resolve(error);
       });
-    }
-    this.#writing = undefined;
+    });
   }
 }
 

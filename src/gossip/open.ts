@@ -20,6 +20,7 @@ import { KeyringWriter, readKeyring } from './keyring-file.ts';
 import { LogTail } from './log-tail.ts';
 import { type RpcServer, serveRpc } from './rpc/server.ts';
 import { rpcAgent } from './rpc-agent.ts';
+import { joinAtStart } from './shared-list.ts';
 import { readSnapshot, type Snapshot, SnapshotWriter } from './snapshot.ts';
 import { bindSockets } from './sockets.ts';
 
@@ -75,7 +76,10 @@ class Opening {
     await this.#serveRpc(agent);
     const { join, retryJoin } = this.#resolved;
     const signal = this.#config.signal;
-    if (join.length > 0) await agent.join(join, signal === undefined ? {} : { signal });
+    if (join.length > 0) {
+      const context = { clock: this.#host.clock, log: this.#log, signal };
+      this.#cancels.push(await joinAtStart(agent, join, context));
+    }
     signal?.throwIfAborted();
     if (retryJoin !== undefined) this.#keepJoining(agent, retryJoin);
     this.#rejoin(agent, snapshot);
@@ -129,7 +133,7 @@ class Opening {
           { details: { path: keyringPath } },
         );
       }
-      this.#keyring.write([key]);
+      void this.#keyring.write([key]);
     }
     return key === undefined ? [] : [key];
   }
@@ -171,6 +175,8 @@ class Opening {
       patterns,
       nowMs: clock.monotonicMs(),
       tags,
+      savesKeys: true,
+      ignoreOldEvents: this.#resolved.ignoreOldEvents,
       incarnation: Math.max((snapshot?.incarnation ?? 0) + 1, Math.floor(clock.wallMs() / 1_000)),
       ...(snapshot === undefined ? {} : { lamportTimes: snapshot.lamportTimes }),
       ...(keys.length === 0 ? {} : { keys, cipher: gossipCipher(crypto) }),
@@ -182,7 +188,7 @@ class Opening {
       random,
       streams,
       log: this.#log,
-      keysChanged: (changed) => this.#keyring?.write(changed),
+      saveKeys: async (changed) => (await this.#keyring?.write(changed)) ?? null,
       stateChanged: () => this.#snapshot?.changed(),
       release: (left) => this.release(left),
     });

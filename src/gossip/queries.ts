@@ -5,6 +5,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { checkBytes, checkListener } from '../base/known-options.ts';
 import type { GossipCommand, GossipEffect } from '../swim/api.ts';
+import { validText } from '../swim/wire/text.ts';
 import type { QueryAnswer, QueryHandler, QueryOptions } from './api.ts';
 import { readQueryOptions } from './call-options.ts';
 import type { ReceivedQuery } from './events.ts';
@@ -61,7 +62,13 @@ export class Queries {
       (request) => {
         asked = request;
         this.#pending.set(request, queue);
-        return { type: 'query', request, name, payload: bytesOf(payload), ...rest };
+        return {
+          type: 'query',
+          request,
+          name: validText(name),
+          payload: bytesOf(payload),
+          ...rest,
+        };
       },
       { settle: () => queue.end(), fail: (error) => queue.fail(error) },
     );

@@ -153,7 +153,22 @@ export type GossipInput =
   | { readonly type: 'stream-accepted'; readonly stream: StreamId; readonly from: Address }
   | { readonly type: 'stream-data'; readonly stream: StreamId; readonly bytes: Uint8Array }
   /** The connection ended, failed or could not be opened. No further input comes from it. */
-  | { readonly type: 'stream-closed'; readonly stream: StreamId; readonly error?: string };
+  | {
+      readonly type: 'stream-closed';
+      readonly stream: StreamId;
+      readonly error?: string;
+      /** Whether it could not be opened. */
+      readonly neverOpened?: boolean;
+    }
+  /** Responds to a `keyring` effect, if `savesKeys` is set. */
+  | { readonly type: 'keyring-saved'; readonly change: number; readonly error: string | undefined };
+
+/** Why a state exchange failed. */
+export interface ExchangeFailure {
+  /** The address is our own, nothing responded there, or what responded is unusable. */
+  readonly kind: 'self' | 'silent' | 'rejected';
+  readonly reason: string;
+}
 
 /** The result of a request. */
 export type Outcome =
@@ -161,7 +176,7 @@ export type Outcome =
       readonly type: 'join';
       /** How many of the addresses were joined. */
       readonly joined: number;
-      readonly failures: readonly { readonly address: Address; readonly reason: string }[];
+      readonly failures: readonly (ExchangeFailure & { readonly address: Address })[];
     }
   | { readonly type: 'leave' /** Whether all was sent in time. */; readonly clean: boolean }
   | { readonly type: 'force-leave' /** Whether it was sent in time. */; readonly clean: boolean }
@@ -228,7 +243,7 @@ export type GossipEffect =
   /** The shared state of another member, from a push/pull in either direction. */
   | { readonly type: 'shared-state'; readonly payload: Uint8Array; readonly join: boolean }
   /** Persist these keys, primary first, for the next start. */
-  | { readonly type: 'keyring'; readonly keys: readonly Uint8Array[] }
+  | { readonly type: 'keyring'; readonly keys: readonly Uint8Array[]; readonly change: number }
   /** This member lost a name conflict by majority vote and must shut down. The core has stopped. */
   | { readonly type: 'shutdown'; readonly reason: string }
   | { readonly type: 'log'; readonly level: LogLevel; readonly message: string };
@@ -275,6 +290,10 @@ export interface GossipOptions {
   /** Encryption keys, the primary first; absent or empty: no encryption. Needs `cipher`. */
   readonly keys?: readonly Uint8Array[];
   readonly cipher?: GossipCipher;
+  /** Whether the driver responds to each `keyring` effect. Key queries then wait for that. */
+  readonly savesKeys?: boolean;
+  /** Whether to skip earlier events when the cluster reconnects to this member after a restart. */
+  readonly ignoreOldEvents?: boolean;
 }
 
 /** Readings of Serf's three Lamport clocks. */

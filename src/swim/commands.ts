@@ -3,7 +3,7 @@
  * one ends with exactly one `done` effect.
  */
 import { QuorateError } from '../base/errors.ts';
-import type { Address, GossipCommand, Outcome, QueryKey } from './api.ts';
+import type { Address, ExchangeFailure, GossipCommand, Outcome, QueryKey } from './api.ts';
 import type { Context } from './context.ts';
 import type { Departure } from './departure.ts';
 import type { Disseminator } from './disseminator.ts';
@@ -117,16 +117,15 @@ export class Commands {
   }
 
   #join(input: Extract<GossipCommand, { type: 'join' }>): void {
-    const failures: { address: Address; reason: string }[] = [];
+    const failures: (ExchangeFailure & { address: Address })[] = [];
     let joined = 0;
     let open = input.addresses.length;
-    this.#serf.ignoreOldEvents ||= input.ignoreOldEvents ?? false;
+    const purpose = { join: true, ignoreOldEvents: input.ignoreOldEvents ?? false };
     const settle = () => {
       if (joined > 0) {
         this.#serf.members.announceJoin();
         this.#exchanges.repairSoon();
       }
-      this.#serf.ignoreOldEvents = false;
       this.#done(input.request, { type: 'join', joined, failures });
     };
     if (open === 0) {
@@ -134,9 +133,9 @@ export class Commands {
       return;
     }
     for (const address of input.addresses) {
-      this.#exchanges.pushPull(address, true, (reason) => {
-        if (reason === undefined) joined++;
-        else failures.push({ address, reason });
+      this.#exchanges.pushPull(address, purpose, (failure) => {
+        if (failure === undefined) joined++;
+        else failures.push({ address, ...failure });
         open--;
         if (open === 0) settle();
       });

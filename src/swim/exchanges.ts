@@ -3,10 +3,11 @@
  * and large user messages. Each connection carries one exchange with a deadline, and at most
  * streamsMax run at once.
  */
-import type { Address, StreamId } from './api.ts';
+import type { Address, ExchangeFailure, GossipInput, StreamId } from './api.ts';
 import type { Context } from './context.ts';
-import type { MemberTable } from './member-table.ts';
+import { type MemberTable, sameAddress } from './member-table.ts';
 import type { Membership } from './membership.ts';
+import type { MismatchLog } from './mismatch-log.ts';
 import { incompatibility } from './protocol-versions.ts';
 import type { Timer } from './timers.ts';
 import type { Keyring } from './wire/keyring.ts';
@@ -25,20 +26,37 @@ const pushPullMembersUnscaled = 32;
 /** The number of gossip rounds that a join takes to propagate. */
 const repairRounds = 8;
 
+/** What a push/pull is for. */
+export interface Purpose {
+  readonly join: boolean;
+  /** Set if the application asked for this join. */
+  readonly ignoreOldEvents?: boolean;
+}
+
+type Failed = (failure: ExchangeFailure) => void;
+
+export const ownAddress: ExchangeFailure = {
+  kind: 'self',
+  reason: "the address is this member's own",
+};
+const rejected = (reason: string): ExchangeFailure => ({ kind: 'rejected', reason });
+const silent = (reason: string): ExchangeFailure => ({ kind: 'silent', reason });
+
 /** Hooks through which the Serf layer supplies and merges its part of a push/pull. */
 export interface ExchangeHost {
   localState(join: boolean): Uint8Array;
-  remoteState(state: Uint8Array, join: boolean): void;
+  remoteState(state: Uint8Array, purpose: Purpose): void;
   userMessage(payload: Uint8Array, from: Address): void;
 }
 
 /** The state of one TCP connection. */
 interface Exchange {
   readonly stream: StreamId;
+  readonly peer: Address;
   readonly reader: StreamReader;
   readonly timer: Timer;
   readonly message: (message: StreamMessage) => void;
-  readonly failed: (reason: string) => void;
+  readonly failed: Failed;
 }
 
 export class Exchanges {
@@ -46,6 +64,7 @@ export class Exchanges {
   readonly #table: MemberTable;
   readonly #membership: Membership;
   readonly #keyring: Keyring;
+  readonly #mismatches: MismatchLog;
   readonly #host: ExchangeHost;
   readonly #format: StreamFormat;
   readonly #exchanges = new Map<StreamId, Exchange>();
@@ -56,12 +75,14 @@ export class Exchanges {
     table: MemberTable;
     membership: Membership;
     keyring: Keyring;
+    mismatches: MismatchLog;
     host: ExchangeHost;
   }) {
     this.#context = parts.context;
     this.#table = parts.table;
     this.#membership = parts.membership;
     this.#keyring = parts.keyring;
+    this.#mismatches = parts.mismatches;
     this.#host = parts.host;
     const { settings } = parts.context;
     this.#format = {
@@ -99,24 +120,30 @@ export class Exchanges {
       (record) => record.state === 'alive' && record !== this.#membership.self,
     );
     if (peer === undefined) return;
-    this.pushPull(peer.address, false, (failure) => {
+    this.pushPull(peer.address, { join: false }, (failure) => {
       if (failure === undefined) return;
-      this.#context.log('warn', `push/pull with '${peer.name}' failed: ${failure}`);
+      this.#context.log('warn', `push/pull with '${peer.name}' failed: ${failure.reason}`);
     });
   }
 
   /** Exchanges full state with `address`. On failure, `done` receives the reason. */
-  pushPull(address: Address, join: boolean, done: (failure: string | undefined) => void): void {
+  pushPull(
+    address: Address,
+    purpose: Purpose,
+    done: (failure: ExchangeFailure | undefined) => void,
+  ): void {
     this.#context.count('push-pulls');
     this.#open({
       address,
-      message: this.#localPushPull(join),
+      message: this.#localPushPull(purpose.join),
       timeoutMs: this.#context.settings.tcpTimeoutMs,
       answered: (message) => {
-        if (message.type === 'error') return done(`refused: ${message.error}`);
-        if (message.type !== 'push-pull') return done(`unexpected response: ${message.type}`);
+        if (message.type === 'error') return done(rejected(`refused: ${message.error}`));
+        if (message.type !== 'push-pull')
+          return done(rejected(`unexpected response: ${message.type}`));
+        if (this.#isOwn(message)) return done(ownAddress);
         // Ignore the response's join flag: only the initiator knows whether this is a join.
-        done(this.#merge(message, join));
+        done(this.#merge(message, purpose));
       },
       failed: done,
     });
@@ -158,10 +185,11 @@ export class Exchanges {
     }
     this.#register({
       stream,
+      peer: from,
       opened: true,
       timeoutMs: this.#context.settings.tcpTimeoutMs,
       message: (message) => this.#serve(stream, from, message),
-      failed: (reason) => this.#context.count(`stream-${reason}`),
+      failed: ({ reason }) => this.#context.count(`stream-${reason}`),
     });
   }
 
@@ -175,20 +203,22 @@ export class Exchanges {
       exchange.message(message);
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
-      this.#fail(exchange, error.reason);
+      this.#mismatches.dropped(error.reason, exchange.peer);
+      this.#fail(exchange, rejected(error.reason));
     }
   }
 
-  closed(stream: StreamId, error: string | undefined): void {
+  closed({ stream, error, neverOpened }: GossipInput & { type: 'stream-closed' }): void {
     const exchange = this.#exchanges.get(stream);
     if (exchange === undefined) return;
     this.#forget(exchange);
-    exchange.failed(error ?? 'the connection closed before the exchange finished');
+    const reason = error ?? 'the connection closed before the exchange finished';
+    exchange.failed(neverOpened ? silent(reason) : rejected(reason));
   }
 
   /** Ends all exchanges. */
   stop(): void {
-    for (const exchange of [...this.#exchanges.values()]) this.#fail(exchange, 'stopped');
+    for (const exchange of [...this.#exchanges.values()]) this.#fail(exchange, silent('stopped'));
   }
 
   #open(options: {
@@ -196,17 +226,18 @@ export class Exchanges {
     message: Uint8Array;
     timeoutMs: number;
     answered: (message: StreamMessage) => void;
-    failed: (reason: string) => void;
+    failed: Failed;
   }): void {
     if (this.#exchanges.size >= this.#context.settings.streamsMax) {
       this.#context.count('streams-full');
-      options.failed('too many connections');
+      options.failed(rejected('too many connections'));
       return;
     }
     this.#lastStream += 2;
     const stream = this.#lastStream;
     this.#register({
       stream,
+      peer: options.address,
       opened: false,
       timeoutMs: options.timeoutMs,
       message: (message) => {
@@ -226,16 +257,20 @@ export class Exchanges {
 
   #register(options: {
     stream: StreamId;
+    peer: Address;
     opened: boolean;
     timeoutMs: number;
     message: (message: StreamMessage) => void;
-    failed: (reason: string) => void;
+    failed: Failed;
   }): void {
-    const { stream, message, failed } = options;
+    const { stream, peer, message, failed } = options;
     const exchange: Exchange = {
       stream,
+      peer,
       reader: new StreamReader(this.#format, this.#keyring, options.opened),
-      timer: this.#context.after(options.timeoutMs, () => this.#fail(exchange, 'timed out')),
+      timer: this.#context.after(options.timeoutMs, () =>
+        this.#fail(exchange, silent('timed out')),
+      ),
       message,
       failed,
     };
@@ -247,10 +282,10 @@ export class Exchanges {
     this.#exchanges.delete(exchange.stream);
   }
 
-  #fail(exchange: Exchange, reason: string): void {
+  #fail(exchange: Exchange, failure: ExchangeFailure): void {
     this.#forget(exchange);
     this.#context.emit({ type: 'close-stream', stream: exchange.stream });
-    exchange.failed(reason);
+    exchange.failed(failure);
   }
 
   #answer(stream: StreamId, message: Uint8Array): void {
@@ -278,7 +313,7 @@ export class Exchanges {
       }
       // Reply before merging, so that the peer's own state is not echoed back to it.
       this.#answer(stream, this.#localPushPull(message.join));
-      this.#merge(message, message.join);
+      if (!this.#isOwn(message)) this.#merge(message, { join: message.join });
       return;
     } else if (message.type === 'user') {
       this.#host.userMessage(message.payload, from);
@@ -290,18 +325,26 @@ export class Exchanges {
 
   #localPushPull(join: boolean): Uint8Array {
     const nodes = this.#membership.nodes();
-    return encodePushPull({ join, nodes, userState: this.#host.localState(join) });
+    const sender = this.#membership.self.name;
+    return encodePushPull({ join, nodes, userState: this.#host.localState(join), sender });
+  }
+
+  /** Whether we reached ourselves, as through a load balancer or another local address. */
+  #isOwn({ sender, nodes }: PushPullMessage): boolean {
+    const { self } = this.#membership;
+    if (sender !== self.name) return false;
+    return nodes.some(({ name, address }) => name === sender && sameAddress(address, self.address));
   }
 
   /** Merges the peer's state. Returns the reason if the state is rejected. */
-  #merge(message: PushPullMessage, join: boolean): string | undefined {
+  #merge(message: PushPullMessage, purpose: Purpose): ExchangeFailure | undefined {
     const fault = incompatibility(this.#table.all(), message.nodes);
     if (fault !== undefined) {
       this.#reportIncompatible(fault);
-      return `incompatible: ${fault}`;
+      return rejected(`incompatible: ${fault}`);
     }
     this.#membership.merge(message.nodes);
-    if (message.userState.length > 0) this.#host.remoteState(message.userState, join);
+    if (message.userState.length > 0) this.#host.remoteState(message.userState, purpose);
     return undefined;
   }
 

@@ -33,6 +33,7 @@ import { Disseminator } from './disseminator.ts';
 import { Exchanges } from './exchanges.ts';
 import { type MemberRecord, MemberTable } from './member-table.ts';
 import { incarnationMax, Membership, type NameClaim } from './membership.ts';
+import { MismatchLog } from './mismatch-log.ts';
 import { NameClaims } from './name-claims.ts';
 import { Prober } from './prober.ts';
 import { RepeatFilter } from './repeat-filter.ts';
@@ -69,6 +70,7 @@ export class GossipCore implements GossipMachine {
   readonly #serf: SerfLayer;
   readonly #departure: Departure;
   readonly #commands: Commands;
+  readonly #mismatches: MismatchLog;
   readonly #repeats = new RepeatFilter();
   #conflictLoggedMs = Number.NEGATIVE_INFINITY;
 
@@ -83,6 +85,7 @@ export class GossipCore implements GossipMachine {
     const keyring = new Keyring(options.keys ?? [], options.cipher);
     this.#context = context;
     this.#keyring = keyring;
+    this.#mismatches = new MismatchLog(context);
     this.#awareness = new Awareness(settings.lifeguard.localHealth ? settings.awarenessMax : 1);
     this.#codec = new PacketCodec(
       {
@@ -107,6 +110,8 @@ export class GossipCore implements GossipMachine {
       self: options.name,
       tags,
       times: options.lamportTimes,
+      savesKeys: options.savesKeys ?? false,
+      ignoreOldEvents: options.ignoreOldEvents ?? false,
       membership: () => this.#membership,
       disseminator: () => this.#disseminator,
       mustGo: (reason) => this.#departure.shutdown(reason),
@@ -229,9 +234,10 @@ export class GossipCore implements GossipMachine {
     return new Exchanges({
       ...shared,
       keyring: this.#keyring,
+      mismatches: this.#mismatches,
       host: {
         localState: () => this.#serf.localState(),
-        remoteState: (state, join) => this.#serf.remoteState(state, join),
+        remoteState: (state, purpose) => this.#serf.remoteState(state, purpose),
         userMessage: (payload, from) => this.#serf.userMessage(payload, from),
       },
     });
@@ -290,7 +296,7 @@ export class GossipCore implements GossipMachine {
         const address = this.#serf.members.pickFailed();
         if (address === undefined) return;
         this.#context.count('reconnects');
-        this.#exchanges.pushPull(address, true, () => {});
+        this.#exchanges.pushPull(address, { join: true }, () => {});
       },
     );
   }
@@ -318,7 +324,10 @@ export class GossipCore implements GossipMachine {
         this.#exchanges.data(input.stream, input.bytes);
         return;
       case 'stream-closed':
-        this.#exchanges.closed(input.stream, input.error);
+        this.#exchanges.closed(input);
+        return;
+      case 'keyring-saved':
+        this.#serf.internal.keyringSaved(input.change, input.error);
         return;
       default:
         this.#commands.run(input);
@@ -331,7 +340,10 @@ export class GossipCore implements GossipMachine {
     this.#codec.open(bytes, {
       repeated: (body) => this.#repeats.isRepeat(body, this.#context.nowMs),
       message: (message) => this.#message(message, from),
-      dropped: (reason) => this.#context.count(`packet-${reason}`),
+      dropped: (reason) => {
+        this.#context.count(`packet-${reason}`);
+        this.#mismatches.dropped(reason, from);
+      },
     });
   }
 
@@ -377,7 +389,14 @@ export class GossipCore implements GossipMachine {
   }
 }
 
-const inputsOfTheWorld = ['wake', 'packet', 'stream-accepted', 'stream-data', 'stream-closed'];
+const inputsOfTheWorld = [
+  'wake',
+  'packet',
+  'stream-accepted',
+  'stream-data',
+  'stream-closed',
+  'keyring-saved',
+];
 
 function isCommand(input: GossipInput): boolean {
   return !inputsOfTheWorld.includes(input.type);

@@ -230,7 +230,7 @@ describe('limits on events', () => {
   });
 
   it('reject a sender that is too fast instead of dropping its earlier events', () => {
-    const world = cluster(1, { ...quiet, userEventsPerNameMax: 5 });
+    const world = cluster(2, { ...quiet, userEventsPerNameMax: 5 });
     const tell = (index: number) =>
       world.command(world.members[0]!, {
         type: 'user-event',

@@ -23,6 +23,7 @@ import {
   type KeyResponse,
   type QueryMessage,
 } from './wire/serf-messages.ts';
+import { bytesOfText, textOf } from './wire/text.ts';
 import { WireError } from './wire/wire-error.ts';
 
 /** The name prefix of internal queries, which never reach the application. */
@@ -33,8 +34,8 @@ type KeyQuery = (typeof keyQueries)[number];
 const statusAlive = 1;
 /** Bytes reserved in a response for the name, key and framing. */
 const answerFrameBytes = 128;
-const textDecoder = new TextDecoder();
-const textEncoder = new TextEncoder();
+/** How much of a disk error goes into a response. */
+const errorCharactersMax = 200;
 
 export class InternalQueries {
   readonly #context: Context;
@@ -43,6 +44,10 @@ export class InternalQueries {
   readonly #keyring: Keyring;
   readonly #queries: Queries;
   readonly #mustGo: (reason: string) => void;
+  readonly #savesKeys: boolean;
+  /** The responses that wait until the driver has saved a change of the keyring, by its id. */
+  readonly #unsaved = new Map<number, (fault: string | undefined) => void>();
+  #lastChange = 0;
   #resolving = false;
 
   constructor(parts: {
@@ -50,6 +55,7 @@ export class InternalQueries {
     table: MemberTable;
     membership: () => Membership;
     keyring: Keyring;
+    savesKeys: boolean;
     queries: Queries;
     /** Called when the majority assigns our name to another member. */
     mustGo: (reason: string) => void;
@@ -58,6 +64,7 @@ export class InternalQueries {
     this.#table = parts.table;
     this.#membership = parts.membership;
     this.#keyring = parts.keyring;
+    this.#savesKeys = parts.savesKeys;
     this.#queries = parts.queries;
     this.#mustGo = parts.mustGo;
   }
@@ -116,6 +123,13 @@ export class InternalQueries {
     if (ended) this.#queries.cancel(key);
   }
 
+  /** Responds to the key query that caused this change, now that the driver has tried to save it. */
+  keyringSaved(change: number, error: string | undefined): void {
+    const fault = error && `could not save the keyring: ${error.slice(0, errorCharactersMax)}`;
+    this.#unsaved.get(change)?.(fault);
+    this.#unsaved.delete(change);
+  }
+
   /** Resolves a name conflict by asking the other members which address they have for our name. */
   resolveConflict(claimant: Address): void {
     const { self } = this.#membership();
@@ -127,7 +141,7 @@ export class InternalQueries {
     let [responses, ours] = [0, 0];
     this.#queries.start({
       name: `${internalPrefix}conflict`,
-      payload: textEncoder.encode(self.name),
+      payload: bytesOfText(self.name),
       answered: (_, payload) => {
         try {
           const { address } = decodeConflictResponse(payload);
@@ -149,14 +163,14 @@ export class InternalQueries {
   }
 
   #answerConflict(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
-    const name = textDecoder.decode(payload);
+    const name = textOf(payload);
     // A member does not vote on a conflict over its own name.
     if (name === this.#membership().self.name) return;
     const record = this.#table.get(name);
     if (record === undefined) return;
-    const { address, versions, meta } = record;
-    const tags = decodeTags(meta);
-    answer(encodeConflictResponse({ name, address, tags, status: statusAlive, versions }));
+    answer(
+      encodeConflictResponse({ ...record, tags: decodeTags(record.meta), status: statusAlive }),
+    );
   }
 
   #answerKeyQuery(
@@ -175,16 +189,23 @@ export class InternalQueries {
     }
     const key = decodeKeyRequest(payload);
     let fault: string | undefined;
-    if (query === 'install-key') fault = this.#keyring.install(key);
+    if (this.#unsaved.size >= this.#context.settings.queriesMax) fault = 'the disk is too slow';
+    else if (query === 'install-key') fault = this.#keyring.install(key);
     else if (query === 'use-key') fault = this.#keyring.use(key);
     else fault = this.#keyring.remove(key);
-    if (fault === undefined) {
-      this.#context.emit({ type: 'keyring', keys: this.#keyring.keys });
-    } else {
+    const respond = (message: string | undefined) => {
+      const result = message === undefined;
+      answer(encodeKeyResponse({ result, message: message ?? '', keys: [], primaryKey: '' }));
+    };
+    if (fault !== undefined) {
       this.#context.log('error', `${query} failed: ${fault}`);
+      respond(fault);
+      return;
     }
-    const result = fault === undefined;
-    answer(encodeKeyResponse({ result, message: fault ?? '', keys: [], primaryKey: '' }));
+    const change = ++this.#lastChange;
+    this.#context.emit({ type: 'keyring', keys: this.#keyring.keys, change });
+    if (this.#savesKeys) this.#unsaved.set(change, respond);
+    else respond(undefined);
   }
 
   /** Lists as many keys as fit in a response. The message reports any truncation. */

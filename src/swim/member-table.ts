@@ -15,6 +15,8 @@ import type { WireState } from './wire/messages.ts';
 export interface MemberRecord {
   readonly name: string;
   address: Address;
+  /** Whether the member announces its IPv4 address in 16 bytes. */
+  isMapped?: boolean;
   meta: Uint8Array;
   versions: Uint8Array;
   /** Orders the member's announcements. Only the member itself increments it. */

@@ -18,6 +18,7 @@ import type { Context } from './context.ts';
 import { isGone, type MemberRecord, type MemberTable, sameAddress } from './member-table.ts';
 import { areVersionsSound, ourVersions } from './protocol-versions.ts';
 import { Suspicions } from './suspicions.ts';
+import type { AnnouncedAddress } from './wire/ip.ts';
 import {
   type AliveMessage,
   type DeadMessage,
@@ -35,8 +36,7 @@ export const incarnationMax = 0xffff_ffff;
 const correctionIntervalMs = 1_000;
 
 /** Another member's view of a name that is already in use. */
-export interface NameClaim {
-  readonly address: Address;
+export interface NameClaim extends AnnouncedAddress {
   readonly incarnation: number;
   readonly state: WireState;
 }
@@ -202,6 +202,7 @@ export class Membership {
     return told.map((record) => ({
       name: record.name,
       address: record.address,
+      isMapped: record.isMapped ?? false,
       meta: record.meta,
       incarnation: record.incarnation,
       state: record.state,
@@ -263,6 +264,7 @@ export class Membership {
     const record = this.#table.add({
       name: message.node,
       address: message.address,
+      isMapped: message.isMapped ?? false,
       meta: message.meta.slice(),
       versions: message.versions.slice(0, 6),
       incarnation: message.incarnation,
@@ -311,6 +313,13 @@ export class Membership {
       return;
     }
     if (isGone(record)) this.#notifyGone(record);
+    else if (message.incarnation === record.incarnation && message.isMapped && !record.isMapped) {
+      // We first heard of it through release 0.7 or older, which passes on only four bytes.
+      record.isMapped = true;
+      if (record.state === 'alive') {
+        this.#queue.add({ bytes: encodeAlive(message), subject: record.name });
+      }
+    }
   }
 
   #accept(record: MemberRecord, message: Omit<AliveMessage, 'type'>): void {
@@ -319,6 +328,7 @@ export class Membership {
     this.#suspicions.drop(record);
     this.#queue.add({ bytes: encodeAlive(message), subject: record.name });
     record.incarnation = message.incarnation;
+    record.isMapped = message.isMapped ?? false;
     if (changed) record.meta = message.meta.slice();
     record.versions = message.versions.slice(0, 6);
     if (record.state !== 'alive') this.#table.setState(record, 'alive', this.#context.nowMs);

@@ -115,8 +115,7 @@ export class NameClaims {
     self.incarnation = revived + 1;
     this.#membership.announce();
     const { name: node, meta, versions } = self;
-    const { address } = claim;
-    const alive = encodeAlive({ incarnation: revived, node, address, meta, versions });
+    const alive = encodeAlive({ ...claim, incarnation: revived, node, meta, versions });
     for (const record of this.#table.all()) {
       if (record === self || record.state !== 'alive') continue;
       // Memberlist ignores a leave for a dead member, so revive the old record first.

@@ -8,6 +8,7 @@ import type { BroadcastQueue } from './broadcast-queue.ts';
 import type { Context } from './context.ts';
 import { Coordinates } from './coordinate.ts';
 import type { Disseminator } from './disseminator.ts';
+import type { Purpose } from './exchanges.ts';
 import { InternalQueries } from './internal-queries.ts';
 import { LamportClock } from './lamport-clock.ts';
 import type { MemberRecord, MemberTable } from './member-table.ts';
@@ -18,7 +19,12 @@ import { UserEvents } from './user-events.ts';
 import { decodeCoordinate, decodeSerfMessage, decodeSerfState } from './wire/decode-serf.ts';
 import type { Keyring } from './wire/keyring.ts';
 import { encodeUser } from './wire/messages.ts';
-import { encodeCoordinate, encodeSerfState, type SerfMessage } from './wire/serf-messages.ts';
+import {
+  encodeCoordinate,
+  encodeSerfState,
+  type SerfMessage,
+  type SerfState,
+} from './wire/serf-messages.ts';
 import { WireError } from './wire/wire-error.ts';
 
 /** The broadcast queues, in priority order for filling a packet. */
@@ -38,11 +44,13 @@ export class SerfLayer {
   readonly #context: Context;
   readonly #queues: Queues;
   readonly #clock: LamportClock;
+  readonly #self: string;
+  readonly #ignoreOldEvents: boolean;
+  /** The other members that a push/pull has listed. */
+  readonly #met = new Set<string>();
   tags: ReadonlyMap<string, string>;
   /** The application state included in our push/pulls. */
   shared: Uint8Array | undefined;
-  /** True while a join that skips earlier events is in progress. */
-  ignoreOldEvents = false;
 
   constructor(parts: {
     context: Context;
@@ -53,6 +61,8 @@ export class SerfLayer {
     self: string;
     tags: ReadonlyMap<string, string>;
     times: LamportTimes | undefined;
+    savesKeys: boolean;
+    ignoreOldEvents: boolean;
     membership: () => Membership;
     disseminator: () => Disseminator;
     mustGo: (reason: string) => void;
@@ -60,6 +70,8 @@ export class SerfLayer {
     const { context, table, queues, keyring, membership, times } = parts;
     this.#context = context;
     this.#queues = queues;
+    this.#self = parts.self;
+    this.#ignoreOldEvents = parts.ignoreOldEvents;
     this.tags = parts.tags;
     this.coordinates = new Coordinates(context.random);
     this.#clock = new LamportClock(times?.member);
@@ -68,9 +80,12 @@ export class SerfLayer {
       clock: this.#clock,
       queue: queues.intents,
       self: parts.self,
-      forgotten: (name) => this.coordinates.forget(name),
+      forgotten: (name) => {
+        this.coordinates.forget(name);
+        this.#met.delete(name);
+      },
     });
-    this.events = new UserEvents({ context, queue: queues.events, time: times?.event });
+    this.events = new UserEvents({ context, table, queue: queues.events, time: times?.event });
     this.queries = new Queries({
       context,
       table,
@@ -89,6 +104,7 @@ export class SerfLayer {
       table,
       keyring,
       membership,
+      savesKeys: parts.savesKeys,
       queries: this.queries,
       mustGo: parts.mustGo,
     });
@@ -166,7 +182,7 @@ export class SerfLayer {
   }
 
   /** Merges Serf's part of a peer's push/pull. */
-  remoteState(bytes: Uint8Array, join: boolean): void {
+  remoteState(bytes: Uint8Array, purpose: Purpose): void {
     try {
       const state = decodeSerfState(bytes);
       // The peer reports its next time, so the last time it has seen is one less.
@@ -174,14 +190,26 @@ export class SerfLayer {
       if (state.eventTime > 0) this.events.clock.witness(state.eventTime - 1);
       if (state.queryTime > 0) this.queries.clock.witness(state.queryTime - 1);
       this.members.mergeState(state);
-      if (join && this.ignoreOldEvents) this.events.ignoreBefore(state.eventTime);
-      this.events.mergeState(state.events);
-      if (state.shared !== undefined) this.#takeShared(state.shared, join);
+      this.#mergeEvents(state, purpose);
+      if (state.shared !== undefined) this.#takeShared(state.shared, purpose.join);
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
       this.#context.count(`serf-state-${error.reason}`);
       this.#context.log('error', `cannot read the state of a member: ${error.reason}`);
     }
+  }
+
+  #mergeEvents(state: SerfState, purpose: Purpose): void {
+    const others = [...state.statusTimes.keys()].filter((name) => name !== this.#self);
+    // Members that we never met, but that list us, knew an earlier process with our name.
+    const isReturn =
+      state.statusTimes.has(this.#self) && !others.some((name) => this.#met.has(name));
+    // Later, that would also drop new events from members whose clocks are behind this peer's.
+    if (purpose.ignoreOldEvents && this.#met.size === 0) this.events.ignoreBefore(state.eventTime);
+    if (purpose.ignoreOldEvents ?? (isReturn && this.#ignoreOldEvents))
+      this.events.skip(state.events);
+    else this.events.mergeState(state.events);
+    for (const name of others) if (this.members.get(name) !== undefined) this.#met.add(name);
   }
 
   #takeShared(shared: Uint8Array, join: boolean): void {

@@ -45,7 +45,6 @@ interface SerfMember {
 
 /** A join or leave announcement (an intent) for a member that is not known yet. */
 interface EarlyIntent {
-  readonly type: 'join' | 'leave';
   readonly lamportTime: number;
   readonly heardMs: number;
 }
@@ -107,7 +106,8 @@ export class SerfMembers {
     this.#earlyIntents.delete(record.name);
     const member: SerfMember = {
       record,
-      status: early?.type === 'leave' ? 'leaving' : 'alive',
+      // An early leave is usually that of a previous run. If not, SWIM's leave message follows.
+      status: 'alive',
       statusTime: early?.lamportTime ?? 0,
       goneMs: 0,
       leavingSinceMs: this.#context.nowMs,
@@ -144,7 +144,7 @@ export class SerfMembers {
   leaveIntent(intent: Omit<LeaveIntent, 'type'>): boolean {
     this.#clock.witness(intent.lamportTime);
     const member = this.#members.get(intent.node);
-    if (member === undefined) return this.#keepEarly('leave', intent.node, intent.lamportTime);
+    if (member === undefined) return this.#keepEarly(intent.node, intent.lamportTime);
     if (intent.node === this.#self && !this.leaving) {
       // Refute a forced leave, or a leave from a previous run. Do so even if its time equals that
       // of our last join, because members that saw the leave first will ignore that join.
@@ -170,7 +170,7 @@ export class SerfMembers {
       if (member.status === 'left') {
         this.#erase(member);
         // The leave intent is still being gossiped. Remember it, so that we do not rebroadcast it.
-        this.#keepEarly('leave', intent.node, intent.lamportTime);
+        this.#keepEarly(intent.node, intent.lamportTime);
       } else member.prune = true;
     }
     return true;
@@ -180,7 +180,7 @@ export class SerfMembers {
   joinIntent(node: string, lamportTime: number): boolean {
     this.#clock.witness(lamportTime);
     const member = this.#members.get(node);
-    if (member === undefined) return this.#keepEarly('join', node, lamportTime);
+    if (member === undefined) return this.#keepEarly(node, lamportTime);
     if (lamportTime <= member.statusTime) return false;
     member.statusTime = lamportTime;
     if (member.status === 'leaving') this.#stay(member);
@@ -290,7 +290,7 @@ export class SerfMembers {
     this.#emit('reap', member);
   }
 
-  #keepEarly(type: 'join' | 'leave', node: string, lamportTime: number): boolean {
+  #keepEarly(node: string, lamportTime: number): boolean {
     const known = this.#earlyIntents.get(node);
     if (known !== undefined && lamportTime <= known.lamportTime) return false;
     if (known === undefined && this.#earlyIntents.size >= this.#context.settings.recentIntentsMax) {
@@ -299,7 +299,7 @@ export class SerfMembers {
       this.#context.count('intents-full');
       return false;
     }
-    this.#earlyIntents.set(node, { type, lamportTime, heardMs: this.#context.nowMs });
+    this.#earlyIntents.set(node, { lamportTime, heardMs: this.#context.nowMs });
     return true;
   }
 

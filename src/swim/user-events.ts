@@ -8,6 +8,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { BroadcastQueue } from './broadcast-queue.ts';
 import type { Context } from './context.ts';
 import { LamportClock } from './lamport-clock.ts';
+import type { MemberTable } from './member-table.ts';
 import { SeenRing } from './seen-ring.ts';
 import type { Timer } from './timers.ts';
 import { encodeUser } from './wire/messages.ts';
@@ -15,6 +16,8 @@ import { encodeUserEvent, type SerfState, type UserEventMessage } from './wire/s
 
 /** The maximum number of names being coalesced. Beyond it, all are delivered early. */
 const gatheredMax = 1_024;
+/** How many events of a name a lone member keeps to gossip, in case it is about to join. */
+const queuedAloneMax = 16;
 
 const encoder = new TextEncoder();
 type Event = Omit<UserEventMessage, 'type'>;
@@ -26,6 +29,7 @@ function sameEvent(a: Event, b: Event): boolean {
 export class UserEvents {
   readonly clock: LamportClock;
   readonly #context: Context;
+  readonly #table: MemberTable;
   readonly #queue: BroadcastQueue;
   readonly #seen = new SeenRing<Event>(sameEvent);
   /** Events before this Lamport time are ignored. */
@@ -36,8 +40,14 @@ export class UserEvents {
   #quietEnd: Timer | undefined;
 
   /** @param parts.time The previous run's last Lamport time. Older events were already seen. */
-  constructor(parts: { context: Context; queue: BroadcastQueue; time: number | undefined }) {
+  constructor(parts: {
+    context: Context;
+    table: MemberTable;
+    queue: BroadcastQueue;
+    time: number | undefined;
+  }) {
     this.#context = parts.context;
+    this.#table = parts.table;
     this.#queue = parts.queue;
     this.clock = new LamportClock(parts.time);
     this.#timeMin = parts.time ?? 0;
@@ -59,14 +69,20 @@ export class UserEvents {
         { details: { bytes, bytesMax: userEventBytesMax } },
       );
     }
-    if (this.#queue.lengthOfGroup(name) >= userEventsPerNameMax) {
+    const queued = this.#queue.lengthOfGroup(name);
+    // Without another member, the queue never drains.
+    const isAlone = this.#table.living <= 1;
+    if (!isAlone && queued >= userEventsPerNameMax) {
       throw new QuorateError(
         'gossip-overloaded',
         `too many '${name}' events are waiting to be sent`,
       );
     }
     const lamportTime = this.clock.tick();
-    this.#take({ lamportTime, name, payload: payload.slice(), coalesce }, true);
+    this.#take(
+      { lamportTime, name, payload: payload.slice(), coalesce },
+      !isAlone || queued < queuedAloneMax,
+    );
   }
 
   /** Handles a gossiped event. */
@@ -77,6 +93,14 @@ export class UserEvents {
   /** Ignores events before `time` from now on. */
   ignoreBefore(time: number): void {
     this.#timeMin = Math.max(this.#timeMin, time);
+  }
+
+  /** Records these events as seen, so that they are never delivered. */
+  skip(events: SerfState['events']): void {
+    for (const event of events) {
+      const copy = { ...event, payload: event.payload.slice(), coalesce: false };
+      this.#seen.add(event.lamportTime, this.clock.time, copy);
+    }
   }
 
   fillState(): SerfState['events'] {

@@ -1,11 +1,14 @@
-/** An agent resumes from each release's snapshot and keyring. */
+/** An agent resumes from each release's snapshot and keyring, and runs beside release 0.7. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { decodeSnapshot, encodeSnapshot } from '../../src/gossip/snapshot.ts';
 import { openGossip } from '../../src/gossip.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
 import { fixtures } from './fixtures.ts';
+import { releasedCheckout } from './released.ts';
 import { keys } from './write-gossip.mjs';
 
 test.each(fixtures)(
@@ -37,3 +40,33 @@ test.each(fixtures)(
     expect(new Set(installed.keys())).toEqual(new Set(keys));
   },
 );
+
+test('members of 0.7 exchange values with new ones, and understand all their messages', async (context) => {
+  const entry = path.join(await releasedCheckout(context, '01d60b18'), 'dist/src/gossip.js');
+  const released: { openGossip: typeof openGossip } = await import(pathToFileURL(entry).href);
+  const warnings: string[] = [];
+  const note = (_: object, message: string) => void warnings.push(message);
+  const logger = { ...silentLogger, warn: note, error: note };
+  const join: string[] = [];
+  const start = async (open: typeof openGossip, name: string) => {
+    const settings = { broadcastTimeoutMs: 30_000, gossipIntervalMs: 50 };
+    const gossip = await open({ name, bind: '127.0.0.1:0', join: [...join], logger, settings });
+    onTestFinished(() => gossip.close());
+    join[0] = `127.0.0.1:${gossip.address.port}`;
+    return { gossip, map: gossip.map<number>('m') };
+  };
+  const first = await start(released.openGossip, 'old-1');
+  first.map.set('old', 1);
+  const ours = await start(openGossip, 'é'.repeat(100));
+  await until('the tag', () => ours.gossip.members.get('old-1')?.tags.size === 1);
+  expect(await ours.gossip.pullValues()).toBe('old-1');
+  expect(ours.map.get('old')).toBe(1);
+  await first.gossip.leave();
+
+  const second = await start(released.openGossip, 'old-2');
+  expect(await second.gossip.pullValues()).toBe(ours.gossip.name);
+  ours.map.set('new', 2);
+  await ours.gossip.leave();
+  expect(Object.fromEntries(second.map)).toEqual({ old: 1, new: 2 });
+  expect(warnings.filter((message) => message.includes('shared value'))).toEqual([]);
+}, 180_000);

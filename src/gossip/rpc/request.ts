@@ -6,7 +6,8 @@
  * and newer clients.
  */
 import { type FieldReaders, flag, readFields, uint } from '../../swim/wire/msgpack-fields.ts';
-import { type MsgpackReader, textOf } from '../../swim/wire/msgpack-reader.ts';
+import type { MsgpackReader } from '../../swim/wire/msgpack-reader.ts';
+import { textOf } from '../../swim/wire/text.ts';
 import { WireError } from '../../swim/wire/wire-error.ts';
 
 /** The maximum size of a string or payload from a client, in bytes. */

@@ -2,8 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { re2Patterns } from '../../platform/re2-patterns.ts';
 import type { Member } from '../../swim/api.ts';
-import { MsgpackReader, textOf } from '../../swim/wire/msgpack-reader.ts';
+import { MsgpackReader } from '../../swim/wire/msgpack-reader.ts';
 import { MsgpackWriter } from '../../swim/wire/msgpack-writer.ts';
+import { textOf } from '../../swim/wire/text.ts';
 import type { AgentEvent } from '../events.ts';
 import type { RpcAgent, RpcAnswer } from './agent.ts';
 import { eventFilter, filterMembers } from './filter.ts';

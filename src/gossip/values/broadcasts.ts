@@ -6,7 +6,7 @@
  *
  * There is one broadcast per key, so the queue is bounded by the store's size.
  */
-import { type Entry, type EntryKey, encodeEntry } from './entry.ts';
+import { type Entry, encodeEntry, idOf } from './entry.ts';
 import { deltaOverheadBytes } from './message.ts';
 
 /** The maximum number of entries in one `delta` message, so that the count fits in one byte. */
@@ -54,8 +54,4 @@ export class Broadcasts {
     }
     return taken;
   }
-}
-
-function idOf(key: EntryKey): string {
-  return `${key.collection}\u0000${key.key}`;
 }

@@ -25,6 +25,16 @@ export interface EntryKey {
   readonly key: string;
 }
 
+/** Returns a text that identifies the key. A collection's name has no NUL. */
+export function idOf(key: EntryKey): string {
+  return `${key.collection}\u0000${key.key}`;
+}
+
+/** Shortens a member's name to the length that peers accept for a writer. */
+export function writerOf(name: string): string {
+  return name.slice(0, new TextEncoder().encodeInto(name, new Uint8Array(nameBytesMax)).read);
+}
+
 /** One shared value. */
 export interface Entry extends EntryKey {
   readonly stamp: Stamp;

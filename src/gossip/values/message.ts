@@ -8,6 +8,9 @@
  * - `keys`: all keys of the differing buckets, with stamps.
  * - `exchange`: the responder's newer entries, and the keys that it wants in a `delta`.
  *
+ * A `round` from {@link reportRoundMin} asks the peer to append a {@link Report} to each
+ * of its replies. Releases up to 0.7 neither ask for one nor send one.
+ *
  * The initiator chooses `round` and the peer echoes it. Every message names its sender, because
  * Serf packets do not. Replies go to that member's known address, never to the packet's source, so
  * a spoofed source receives nothing.
@@ -35,6 +38,25 @@ export interface VersionedKey extends EntryKey {
   readonly hash: number;
 }
 
+/** Release 0.7 uses only smaller rounds, and echoes any. */
+export const reportRoundMin = 2 ** 32;
+
+/** A member is `synced` once it has compared with a synced member, or with all members. */
+const standings = ['starting', 'synced', 'leaving'] as const;
+export type Standing = (typeof standings)[number];
+
+/** What a member says about itself in a comparison. */
+export interface Report {
+  readonly standing: Standing;
+  /** Whether it is still joining, and how many peers it has. It may know members that we do not. */
+  readonly isJoining: boolean;
+  readonly peerCount: number;
+  /** It rejects entries with a later timestamp. */
+  readonly acceptsUntilMs: number;
+  /** It rejects new entries that are larger. */
+  readonly freeBytes: number;
+}
+
 /** A message with its sender's name. */
 export interface Signed {
   readonly from: string;
@@ -45,8 +67,13 @@ export interface Signed {
 export type ValuesMessage =
   | { readonly type: 'delta'; readonly entries: readonly Entry[] }
   | { readonly type: 'summary'; readonly round: number; readonly hash: number }
-  | { readonly type: 'same'; readonly round: number }
-  | { readonly type: 'buckets'; readonly round: number; readonly hashes: Uint32Array }
+  | { readonly type: 'same'; readonly round: number; readonly report?: Report | undefined }
+  | {
+      readonly type: 'buckets';
+      readonly round: number;
+      readonly hashes: Uint32Array;
+      readonly report?: Report | undefined;
+    }
   | {
       readonly type: 'keys';
       readonly round: number;
@@ -58,6 +85,7 @@ export type ValuesMessage =
       readonly round: number;
       readonly entries: readonly Entry[];
       readonly wanted: readonly EntryKey[];
+      readonly report?: Report | undefined;
     };
 
 /** The wire format version. Messages in other versions are dropped unread. */
@@ -80,10 +108,12 @@ export function encodeMessage({ from, message }: Signed): Uint8Array {
       break;
     case 'same':
       writer.number(message.round);
+      writeReport(writer, message.report);
       break;
     case 'buckets':
       writer.number(message.round);
       for (const half of message.hashes) writer.number(half);
+      writeReport(writer, message.report);
       break;
     case 'keys':
       writer.number(message.round).bytes(Uint8Array.from(message.buckets));
@@ -99,6 +129,7 @@ export function encodeMessage({ from, message }: Signed): Uint8Array {
       writeEntries(writer, message.entries);
       writer.number(message.wanted.length);
       for (const key of message.wanted) writeKey(writer, key);
+      writeReport(writer, message.report);
       break;
   }
   return writer.finish();
@@ -125,12 +156,12 @@ function readBody(reader: ByteReader, code: number): ValuesMessage {
     case typeCodes.summary:
       return { type: 'summary', round: reader.number(), hash: reader.number() };
     case typeCodes.same:
-      return { type: 'same', round: reader.number() };
+      return { type: 'same', round: reader.number(), report: readReport(reader) };
     case typeCodes.buckets: {
       const round = reader.number();
       const hashes = new Uint32Array(bucketCount * 2);
       for (let index = 0; index < hashes.length; index++) hashes[index] = reader.number();
-      return { type: 'buckets', round, hashes };
+      return { type: 'buckets', round, hashes, report: readReport(reader) };
     }
     case typeCodes.keys: {
       const round = reader.number();
@@ -145,11 +176,33 @@ function readBody(reader: ByteReader, code: number): ValuesMessage {
     case typeCodes.exchange: {
       const round = reader.number();
       const entries = readEntries(reader);
-      return { type: 'exchange', round, entries, wanted: readList(reader, 2, readKey) };
+      const wanted = readList(reader, 2, readKey);
+      return { type: 'exchange', round, entries, wanted, report: readReport(reader) };
     }
     default:
       throw new QuorateError('malformed-message', `unknown shared value message type ${code}`);
   }
+}
+
+function writeReport(writer: ByteWriter, report: Report | undefined): void {
+  if (report === undefined) return;
+  writer
+    .byte(standings.indexOf(report.standing))
+    .byte(Number(report.isJoining))
+    .number(report.peerCount);
+  writer.number(report.acceptsUntilMs).number(report.freeBytes);
+}
+
+function readReport(reader: ByteReader): Report | undefined {
+  if (reader.remaining === 0) return undefined;
+  const standing = standings[reader.byte()] ?? 'starting';
+  return {
+    standing,
+    isJoining: reader.byte() === 1,
+    peerCount: reader.number(),
+    acceptsUntilMs: reader.number(),
+    freeBytes: reader.number(),
+  };
 }
 
 function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {

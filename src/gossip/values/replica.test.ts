@@ -12,6 +12,7 @@ import { type Outgoing, ValuesReplica } from './replica.ts';
 import { ValueTable } from './value-table.ts';
 
 const limits = { entriesMax: 1_000, bytesMax: 1_000_000, tombstoneMs: 60_000 };
+const stoppedClock = { wallMs: () => 1_000_000, monotonicMs: () => 0 };
 const key = { collection: 'm:test', key: 'k' };
 
 /** A few replicas and their in-flight messages, with a manual clock. */
@@ -35,14 +36,16 @@ class World {
         ...limits,
         name,
         random: this.random.fork(),
-        wallMs: () => this.wallMs.get(name)!,
+        clock: { wallMs: () => this.wallMs.get(name)!, monotonicMs: () => this.wallMs.get(name)! },
         driftMaxMs: 300_000,
         packetBytesMax: 300,
         fanout: 3,
         retransmitMult: 4,
         peers: () => names.filter((other) => other !== name),
+        isJoining: () => false,
         onChange: () => {},
         onCompared: () => this.compared.push(name),
+        onRejected: () => {},
         ...overrides,
       });
       this.replicas.set(name, replica);
@@ -87,9 +90,7 @@ class World {
 
   /** Whether all stores have the same contents. */
   agree(): boolean {
-    const views = [...this.replicas.values()].map((replica) =>
-      replica.table.bucketHashes(1_000_000).join(),
-    );
+    const views = [...this.replicas.values()].map((replica) => replica.table.bucketHashes().join());
     return new Set(views).size === 1;
   }
 }
@@ -114,15 +115,15 @@ describe('merging', () => {
   test('gives the same store for every order of arrival and any number of repeats', () => {
     fc.assert(
       fc.property(entries, fc.infiniteStream(fc.nat()), (list, choices) => {
-        const ordered = new ValueTable(limits);
-        for (const entry of list) ordered.merge(entry, 1_000_000);
-        const shuffled = new ValueTable(limits);
+        const ordered = new ValueTable(limits, stoppedClock);
+        for (const entry of list) ordered.merge(entry);
+        const shuffled = new ValueTable(limits, stoppedClock);
         const left = [...list, ...list.slice(0, 5)];
         while (left.length > 0) {
           const [entry] = left.splice((choices.next().value as number) % left.length, 1);
-          shuffled.merge(entry!, 1_000_000);
+          shuffled.merge(entry!);
         }
-        expect(shuffled.bucketHashes(1_000_000)).toEqual(ordered.bucketHashes(1_000_000));
+        expect(shuffled.bucketHashes()).toEqual(ordered.bucketHashes());
         expect(shuffled.byteCount).toBe(ordered.byteCount);
         expect(shuffled.entryCount).toBe(ordered.entryCount);
         for (const entry of list) {

@@ -7,33 +7,46 @@
  * interval. Anti-entropy: {@link ValuesReplica.compare} compares hashes with one member and
  * exchanges what differs, in both directions, so that whatever rumours missed is repaired.
  *
- * Invariant: the store's contents depend only on the set of entries received.
+ * Invariant: while clocks are right, the store's contents depend only on the set of entries received.
  */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';
 import { Broadcasts } from './broadcasts.ts';
-import { compareEntries, type Entry, type EntryKey, hashBytes } from './entry.ts';
+import {
+  compareEntries,
+  type Entry,
+  type EntryKey,
+  encodeEntry,
+  hashBytes,
+  idOf,
+  writerOf,
+} from './entry.ts';
 import {
   decodeMessage,
   encodeMessage,
+  type Report,
+  reportRoundMin,
   type Signed,
+  type Standing,
   type ValuesMessage,
   type VersionedKey,
 } from './message.ts';
 import { compareStamps, HybridClock } from './stamp.ts';
-import { bucketCount, type StoreLimits, ValueTable } from './value-table.ts';
+import { bucketCount, type Clocks, type StoreLimits, ValueTable } from './value-table.ts';
 
 /** Receiving more entries than this at once counts as catching up, so they are not re-gossiped. */
 const newsMax = 64;
+
+/** Replies to earlier rounds than the last so many no longer complete a comparison. */
+const openRoundsMax = 4_096;
 
 /** The options and dependencies of a {@link ValuesReplica}. */
 export interface ReplicaOptions extends StoreLimits {
   /** This member's name, unique in the cluster. */
   readonly name: string;
   readonly random: Random;
-  /** The wall clock, in milliseconds since 1970. */
-  readonly wallMs: () => number;
+  readonly clock: Clocks;
   /** How far ahead of this member's clock an entry's timestamp may be, in milliseconds. */
   readonly driftMaxMs: number;
   /** The largest message that goes into a packet; larger ones need a stream. */
@@ -44,20 +57,44 @@ export interface ReplicaOptions extends StoreLimits {
   readonly retransmitMult: number;
   /** Returns the other live members that share values. */
   readonly peers: () => readonly string[];
+  /** Whether this member is still joining the cluster. */
+  readonly isJoining: () => boolean;
   /** Called for every local or remote change, after it is stored. */
   readonly onChange: (entry: Entry, previous: Entry | undefined) => void;
   /**
    * Called when anti-entropy with `peer` is complete, so this member has everything that `peer`
    * had.
    */
-  readonly onCompared: (peer: string) => void;
+  readonly onCompared: (comparison: Comparison) => void;
+  /** Called once for each entry of this member's that cannot reach `peer`. */
+  readonly onRejected: (rejection: Rejection, peer: string, entries: readonly Entry[]) => void;
 }
+
+/** The result of anti-entropy with one member. */
+export interface Comparison {
+  readonly peer: string;
+  readonly round: number;
+  /** Whether the peer was synced from the start of the round. */
+  readonly isSynced: boolean;
+  /** Its report at the end of the round. Releases up to 0.7 send none. */
+  readonly report: Report | undefined;
+  /** The keys for which it had an older entry, or none. */
+  readonly wanted: readonly EntryKey[];
+}
+
+/**
+ * Why a peer does not take an entry: it is `full`, the entry is `ahead` of its clock, or it has one
+ * that is ahead of ours, which leaves ours `behind`. A `restamped` entry was ahead of both clocks.
+ */
+export type Rejection = 'full' | 'ahead' | 'behind' | 'restamped';
 
 /** A message to a member, to be sent by packet or by stream according to its size. */
 export interface Outgoing {
   readonly to: string;
   readonly bytes: Uint8Array;
 }
+
+type Exchange = Extract<ValuesMessage, { type: 'exchange' }>;
 
 /** Error counters for metrics and warnings. */
 export interface ReplicaCounts {
@@ -73,22 +110,33 @@ export interface ReplicaCounts {
 export class ValuesReplica {
   readonly table: ValueTable;
   readonly counts: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
+  standing: Standing = 'starting';
   readonly #options: ReplicaOptions;
   readonly #clock: HybridClock;
   readonly #broadcasts = new Broadcasts();
-  /** The id of the last anti-entropy round that this member started. */
+  /** The entries written here that no warning has named. */
+  readonly #unreported = new WeakSet<Entry>();
+  /** The recent rounds whose peer was synced when it sent its hashes. */
+  readonly #syncedRounds = new Set<number>();
+  readonly #firstRound: number;
   #round: number;
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
-    this.table = new ValueTable(options);
+    this.table = new ValueTable(options, options.clock);
     this.#clock = new HybridClock({
-      writer: options.name,
-      wallMs: options.wallMs,
+      writer: writerOf(options.name),
+      wallMs: () => options.clock.wallMs(),
       driftMaxMs: options.driftMaxMs,
     });
     // Start at a random round id, so that a late response to a previous process does not match.
-    this.#round = options.random.uint32();
+    this.#firstRound = reportRoundMin + options.random.uint32();
+    this.#round = this.#firstRound;
+  }
+
+  /** The id of the last anti-entropy round that this member started. Ids increase. */
+  get round(): number {
+    return this.#round;
   }
 
   /** The number of entries still being gossiped. */
@@ -103,12 +151,13 @@ export class ValuesReplica {
   write(key: EntryKey, value: Uint8Array | undefined): void {
     const previous = this.table.get(key);
     const { collection, key: name } = key;
-    const entry = { collection, key: name, stamp: this.#clock.next(), value };
+    const entry = { collection, key: name, stamp: this.#clock.next(previous?.stamp), value };
     assert(
       previous === undefined || compareStamps(previous.stamp, entry.stamp) < 0,
       'a write must be newer than the entry it replaces',
     );
     this.table.put(entry);
+    this.#unreported.add(entry);
     this.#broadcasts.add(entry);
     this.#options.onChange(entry, previous);
   }
@@ -145,58 +194,114 @@ export class ValuesReplica {
   compare(peer?: string): Outgoing[] {
     const chosen = peer ?? this.#sample(this.#options.peers(), 1)[0];
     if (chosen === undefined) return [];
-    this.#round = (this.#round + 1) % 2 ** 32;
-    const hash = hashOf(this.table.bucketHashes(this.#clock.nowMs()));
+    this.#round++;
+    this.#syncedRounds.delete(this.#round - openRoundsMax);
+    const hash = hashOf(this.table.bucketHashes());
     return [this.#to(chosen, { type: 'summary', round: this.#round, hash })];
+  }
+
+  markSynced(): void {
+    if (this.standing === 'starting') this.standing = 'synced';
   }
 
   /** Removes expired tombstones and returns their number. Call it periodically. */
   reap(): number {
-    return this.table.reap(this.#clock.nowMs());
+    return this.table.reap();
   }
 
   #answer({ from, message }: Signed): Outgoing[] {
     switch (message.type) {
       case 'delta':
-        this.#learn(message.entries);
+        this.#learn(from, message.entries);
         return [];
       case 'summary': {
-        const hashes = this.table.bucketHashes(this.#clock.nowMs());
+        const hashes = this.table.bucketHashes();
         const { round } = message;
-        if (hashOf(hashes) === message.hash) return [this.#to(from, { type: 'same', round })];
-        return [this.#to(from, { type: 'buckets', round, hashes })];
+        const report = this.#report(round);
+        if (hashOf(hashes) === message.hash)
+          return [this.#to(from, { type: 'same', round, report })];
+        return [this.#to(from, { type: 'buckets', round, hashes, report })];
       }
       case 'same':
-        if (message.round === this.#round) this.#options.onCompared(from);
+        this.#began(message);
+        this.#compared(from, { ...message, wanted: [] });
         return [];
       case 'buckets':
+        this.#began(message);
         return this.#listKeys(from, message.round, message.hashes);
       case 'keys':
         return this.#exchange(from, message);
       case 'exchange': {
-        this.#learn(message.entries);
-        if (message.round === this.#round) this.#options.onCompared(from);
-        const entries: Entry[] = [];
-        for (const key of message.wanted) {
-          const entry = this.table.get(key);
-          if (entry !== undefined) entries.push(entry);
-        }
+        this.#learn(from, message.entries);
+        const entries = this.#supply(from, message);
+        this.#compared(from, message);
         return entries.length === 0 ? [] : [this.#to(from, { type: 'delta', entries })];
       }
     }
   }
 
+  #report(round: number): Report | undefined {
+    if (round < reportRoundMin) return undefined;
+    const { standing, table } = this;
+    return {
+      standing,
+      isJoining: this.#options.isJoining(),
+      peerCount: this.#options.peers().length,
+      acceptsUntilMs: this.#clock.acceptsUntilMs(),
+      freeBytes: table.freeBytes,
+    };
+  }
+
+  /** A round covers only the buckets that differed at its start, so a later standing proves nothing. */
+  #began({ round, report }: Pick<Exchange, 'round' | 'report'>): void {
+    if (this.#isOpen(round) && report?.standing === 'synced') this.#syncedRounds.add(round);
+  }
+
+  #isOpen(round: number): boolean {
+    return round <= this.#round && round > Math.max(this.#firstRound, this.#round - openRoundsMax);
+  }
+
+  #compared(peer: string, { round, report, wanted }: Omit<Exchange, 'type' | 'entries'>): void {
+    if (!this.#isOpen(round)) return;
+    const isSynced = this.#syncedRounds.delete(round);
+    if (isSynced) this.markSynced();
+    this.#options.onCompared({
+      peer,
+      round,
+      isSynced,
+      report,
+      wanted,
+    });
+  }
+
+  /** Returns the entries that `peer` wants, and reports those that it will reject. */
+  #supply(peer: string, { wanted, report }: Exchange): Entry[] {
+    const entries = wanted.flatMap((key) => this.table.get(key) ?? []);
+    const ownLimitMs = this.#clock.acceptsUntilMs();
+    const { acceptsUntilMs = ownLimitMs, freeBytes = Number.POSITIVE_INFINITY } = report ?? {};
+    // Only a second clock can tell whether ours was wrong then or is wrong now.
+    const isMisdated = ({ stamp }: Entry) => stamp.wallMs > Math.max(acceptsUntilMs, ownLimitMs);
+    const isAhead = ({ stamp }: Entry) => stamp.wallMs > acceptsUntilMs;
+    this.#rejected('restamped', peer, entries.filter(isMisdated));
+    this.#rejected('ahead', peer, entries.filter(isAhead));
+    this.#rejected(
+      'full',
+      peer,
+      entries.filter((entry) => encodeEntry(entry).length > freeBytes),
+    );
+    return entries.map((entry) => (isMisdated(entry) ? this.table.restamp(entry) : entry));
+  }
+
   /** Replies to `buckets` with the local keys and versions in the buckets that differ. */
   #listKeys(from: string, round: number, theirs: Uint32Array): Outgoing[] {
-    const nowMs = this.#clock.nowMs();
-    const ours = this.table.bucketHashes(nowMs);
+    const ours = this.table.bucketHashes();
     const buckets: number[] = [];
     for (let bucket = 0; bucket < bucketCount; bucket++) {
       const at = bucket * 2;
       if (ours[at] !== theirs[at] || ours[at + 1] !== theirs[at + 1]) buckets.push(bucket);
     }
     const keys: VersionedKey[] = [];
-    for (const entry of this.table.entriesIn(new Set(buckets), nowMs)) {
+    for (const entry of this.table.entriesIn(new Set(buckets))) {
       const { collection, key, stamp } = entry;
       keys.push({ collection, key, stamp, hash: this.table.hashOf(entry) });
     }
@@ -206,11 +311,11 @@ export class ValuesReplica {
   /** Replies to `keys` with the entries that are newer here and the keys that are newer there. */
   #exchange(from: string, message: Extract<ValuesMessage, { type: 'keys' }>): Outgoing[] {
     const theirs = new Map<string, VersionedKey>();
-    for (const key of message.keys) theirs.set(`${key.collection}\u0000${key.key}`, key);
+    for (const key of message.keys) theirs.set(idOf(key), key);
     const entries: Entry[] = [];
     const wanted: EntryKey[] = [];
-    for (const entry of this.table.entriesIn(new Set(message.buckets), this.#clock.nowMs())) {
-      const id = `${entry.collection}\u0000${entry.key}`;
+    for (const entry of this.table.entriesIn(new Set(message.buckets))) {
+      const id = idOf(entry);
       const their = theirs.get(id);
       theirs.delete(id);
       const order = their === undefined ? 1 : compareStamps(entry.stamp, their.stamp);
@@ -222,17 +327,22 @@ export class ValuesReplica {
     }
     for (const { collection, key } of theirs.values()) wanted.push({ collection, key });
     const { round } = message;
-    return [this.#to(from, { type: 'exchange', round, entries, wanted })];
+    return [
+      this.#to(from, { type: 'exchange', round, entries, wanted, report: this.#report(round) }),
+    ];
   }
 
-  #learn(entries: readonly Entry[]): void {
+  #learn(from: string, entries: readonly Entry[]): void {
+    const overridden: Entry[] = [];
     for (const entry of entries) {
+      const previous = this.table.get(entry);
       if (!this.#clock.witness(entry.stamp)) {
         this.counts.fromTheFuture++;
+        if (previous !== undefined && compareEntries(previous, entry) < 0)
+          overridden.push(previous);
         continue;
       }
-      const previous = this.table.get(entry);
-      const result = this.table.merge(entry, this.#clock.nowMs());
+      const result = this.table.merge(entry);
       if (result === 'full') this.counts.overLimit++;
       if (result !== 'applied') continue;
       assert(
@@ -242,6 +352,12 @@ export class ValuesReplica {
       if (entries.length <= newsMax) this.#broadcasts.add(entry);
       this.#options.onChange(entry, previous);
     }
+    this.#rejected('behind', from, overridden);
+  }
+
+  #rejected(rejection: Rejection, peer: string, entries: readonly Entry[]): void {
+    const own = entries.filter((entry) => this.#unreported.delete(entry));
+    if (own.length > 0) this.#options.onRejected(rejection, peer, own);
   }
 
   #to(to: string, message: ValuesMessage): Outgoing {

@@ -4,34 +4,36 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Random } from '../../ports/random.ts';
-import { type Outgoing, type ReplicaCounts, ValuesReplica } from './replica.ts';
+import type { EntryKey } from './entry.ts';
+import { type Outgoing, type Rejection, type ReplicaCounts, ValuesReplica } from './replica.ts';
 import { SharedValues } from './shared.ts';
+import { type TransferOptions, Transfers, watchJoins } from './transfers.ts';
 import type { StoreLimits } from './value-table.ts';
 
 /** The options and dependencies of a {@link ValuesService}. */
-export interface ServiceOptions extends StoreLimits {
+export interface ServiceOptions extends StoreLimits, TransferOptions {
   readonly name: string;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly valueBytesMax: number;
   readonly driftMaxMs: number;
   readonly packetBytesMax: number;
-  readonly fanout: number;
   readonly retransmitMult: number;
-  readonly gossipIntervalMs: number;
   readonly compareIntervalMs: number;
-  /** Returns the other live members that share values. */
-  readonly peers: () => readonly string[];
-  readonly send: (outgoing: Outgoing) => void;
   /** Called when the first value or map is opened, to advertise that this member shares values. */
   readonly awake: () => void;
-  readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
-/** How long a pull waits for one member before it tries another. */
-const pullTimeoutMs = 1_000;
+/** How many keys a warning lists. */
+const loggedKeysMax = 50;
+
+const rejections: Readonly<Record<Rejection, string>> = {
+  full: 'a member has no space for shared values written here. Raise the limits in `values` on all members',
+  ahead:
+    'a member rejects shared values written here as too far ahead of its clock. Correct the clocks',
+  behind:
+    'shared values written here lose to ones that are too far ahead of the local clock. Correct the clocks, and write them again',
+  restamped:
+    'shared values were rejected because the clock was ahead when they were written. They are sent again with the corrected time',
+};
 
 const reapIntervalMs = 60_000;
 
@@ -47,21 +49,23 @@ export class ValuesService {
   #compareTimer: Cancel | undefined;
   #reapTimer: Cancel | undefined;
   #closed = false;
-  /** Callbacks waiting for an anti-entropy round with a member to finish. */
-  readonly #pulls = new Set<(peer: string) => void>();
+  #transfers: Transfers | undefined;
+  #lateWrites = 0;
   #warned: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
 
   constructor(options: ServiceOptions) {
     this.#options = options;
   }
 
+  /** Whether a value or map has been opened. */
+  get isAwake(): boolean {
+    return this.#replica !== undefined;
+  }
+
   /** Values and maps by name. The first access starts the service. Throws `gossip-stopped`. */
   get shared(): SharedValues {
     if (this.#closed) throw new QuorateError('gossip-stopped', 'the agent is closed');
-    if (this.#shared === undefined) {
-      const replica = this.#wake();
-      this.#shared = new SharedValues(() => replica, this.#options.valueBytesMax);
-    }
+    this.#shared ??= this.#wake();
     return this.#shared;
   }
 
@@ -73,8 +77,8 @@ export class ValuesService {
     this.#warn(this.#replica.counts);
   }
 
-  /** Called when a member that shares values joins. It may or may not have entries yet. */
-  peerJoined(name: string): void {
+  /** Called when a member that shares values joins or changes its tags. */
+  peerChanged(name: string): void {
     if (this.#closed || this.#replica === undefined) return;
     const peers = this.#options.peers().length;
     if (this.#options.random.below(Math.max(1, peers)) >= greetersMax) return;
@@ -82,16 +86,16 @@ export class ValuesService {
   }
 
   /** See {@link Gossip.pullValues}. */
-  async pull(signal: AbortSignal | undefined): Promise<string | undefined> {
+  pull(signal: AbortSignal | undefined): Promise<string | undefined> {
     void this.shared;
-    for (;;) {
-      signal?.throwIfAborted();
-      if (this.#closed) throw new QuorateError('gossip-stopped', 'the agent is closed');
-      const peers = this.#options.peers();
-      const peer = peers[this.#options.random.below(Math.max(1, peers.length))];
-      if (peer === undefined) return undefined;
-      if (await this.#compareWith(peer, signal)) return peer;
-    }
+    return this.#transfers!.pull(signal);
+  }
+
+  /** Passes this member's entries on before it leaves, and warns about those that it could not. */
+  async handOver(): Promise<void> {
+    const left = (await this.#transfers?.handOver()) ?? [];
+    if (left.length === 0) return;
+    this.#warnAbout('leaving with shared values that no remaining member has confirmed', left);
   }
 
   /** Stops the service and ends all change iterators. */
@@ -101,26 +105,46 @@ export class ValuesService {
     this.#compareTimer?.();
     this.#reapTimer?.();
     this.#shared?.close();
-    for (const settle of [...this.#pulls]) settle('');
+    this.#transfers?.close();
   }
 
-  #wake(): ValuesReplica {
+  #wake(): SharedValues {
+    // This throws if the tag does not fit, so it comes first.
+    this.#options.awake();
     const replica = new ValuesReplica({
       ...this.#options,
-      wallMs: () => this.#options.clock.wallMs(),
+      isJoining: watchJoins(this.#options),
       onChange: (entry) => {
         this.#shared?.publish(entry);
         this.#spread();
       },
-      onCompared: (peer) => {
-        for (const settle of [...this.#pulls]) settle(peer);
-      },
+      onCompared: (comparison) => this.#transfers?.compared(comparison),
+      onRejected: (rejection, peer, entries) =>
+        this.#warnAbout(rejections[rejection], entries, { peer }),
     });
     this.#replica = replica;
+    this.#transfers = new Transfers(replica, this.#options);
     this.#scheduleCompare(replica);
     this.#scheduleReap(replica);
-    this.#options.awake();
-    return replica;
+    const write = (key: EntryKey, value: Uint8Array | undefined): void => {
+      replica.write(key, value);
+      if (!this.#closed && replica.standing !== 'leaving') return;
+      // After the first ones, warn only when the count doubles, to avoid flooding the log.
+      if (++this.#lateWrites > loggedKeysMax && !Number.isInteger(Math.log2(this.#lateWrites)))
+        return;
+      const message =
+        'a shared value was written after leave() or close(), so other members may never get it';
+      this.#warnAbout(message, [key], { count: this.#lateWrites });
+    };
+    return new SharedValues({ table: replica.table, write }, this.#options.valueBytesMax);
+  }
+
+  #warnAbout(message: string, entries: readonly EntryKey[], facts: object = {}): void {
+    const keys = entries.slice(0, loggedKeysMax).map(({ collection, key }) => {
+      const name = collection.slice('m:'.length);
+      return key === '' ? name : `${name}/${key}`;
+    });
+    this.#options.warn(message, { count: entries.length, keys, ...facts });
   }
 
   /** Gossips recent entries at every interval until none remain. */
@@ -147,32 +171,6 @@ export class ValuesService {
     this.#reapTimer = this.#options.clock.after(reapIntervalMs, () => {
       replica.reap();
       this.#scheduleReap(replica);
-    });
-  }
-
-  #compareWith(peer: string, signal: AbortSignal | undefined): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      const settle = (from: string): void => {
-        if (from !== peer && from !== '') return;
-        end();
-        resolve(from === peer);
-      };
-      const abort = (): void => {
-        end();
-        reject(signal?.reason);
-      };
-      const timer = this.#options.clock.after(pullTimeoutMs, () => {
-        end();
-        resolve(false);
-      });
-      const end = (): void => {
-        timer();
-        this.#pulls.delete(settle);
-        signal?.removeEventListener('abort', abort);
-      };
-      this.#pulls.add(settle);
-      signal?.addEventListener('abort', abort, { once: true });
-      this.#send(this.#replica?.compare(peer) ?? []);
     });
   }
 

@@ -10,8 +10,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/lenient-options.ts';
 import { BoundedQueue } from '../queue.ts';
 import { decodeValue, encodeValue } from './codec.ts';
-import { type Entry, keyBytesMax, nameBytesMax } from './entry.ts';
-import type { ValuesReplica } from './replica.ts';
+import { type Entry, type EntryKey, keyBytesMax, nameBytesMax } from './entry.ts';
+import type { ValueTable } from './value-table.ts';
 
 /** A change of a shared value. */
 export interface ValueChange<T> {
@@ -19,7 +19,7 @@ export interface ValueChange<T> {
   readonly key: string;
   /** The value now, or undefined if it was deleted. */
   readonly value: T | undefined;
-  /** The name of the member that wrote it. */
+  /** The name of the member that wrote it, cut to 128 bytes. */
   readonly writer: string;
 }
 
@@ -68,16 +68,22 @@ const changesMax = 10_000;
 
 const textEncoder = new TextEncoder();
 
-/** Opens values and maps by name over one {@link ValuesReplica}. */
+/** Where values are read and written. */
+export interface ValuesBackend {
+  readonly table: ValueTable;
+  /** Writes a value, or deletes it if `value` is undefined. */
+  write(key: EntryKey, value: Uint8Array | undefined): void;
+}
+
+/** Opens values and maps by name. */
 export class SharedValues {
-  readonly #replica: () => ValuesReplica;
+  readonly #backend: ValuesBackend;
   readonly #valueBytesMax: number;
   readonly #readers = new Map<string, Set<(entry: Entry) => void>>();
   readonly #open = new Set<() => void>();
 
-  /** @param replica Returns the replica. Not called until it is needed. */
-  constructor(replica: () => ValuesReplica, valueBytesMax: number) {
-    this.#replica = replica;
+  constructor(backend: ValuesBackend, valueBytesMax: number) {
+    this.#backend = backend;
     this.#valueBytesMax = valueBytesMax;
   }
 
@@ -99,15 +105,15 @@ export class SharedValues {
     const collection = `m:${checkedName(name)}`;
     const shared = this;
     return {
-      get: (key) => this.#get<T>(collection, key),
-      has: (key) => this.#replica().table.get({ collection, key })?.value !== undefined,
+      get: (key) => this.#get<T>(collection, String(key)),
+      has: (key) => this.#backend.table.get({ collection, key: String(key) })?.value !== undefined,
       get size() {
         let size = 0;
         for (const _ of shared.#living(collection)) size++;
         return size;
       },
-      set: (key, value) => this.#set(collection, checkedKey(key), value),
-      delete: (key) => this.#delete(collection, key),
+      set: (key, value) => this.#set(collection, checkedKey(String(key)), value),
+      delete: (key) => this.#delete(collection, String(key)),
       *keys() {
         for (const entry of shared.#living(collection)) yield entry.key;
       },
@@ -128,7 +134,7 @@ export class SharedValues {
   }
 
   #get<T>(collection: string, key: string): T | undefined {
-    return decoded<T>(this.#replica().table.get({ collection, key }));
+    return decoded<T>(this.#backend.table.get({ collection, key }));
   }
 
   #set(collection: string, key: string, value: unknown): void {
@@ -140,17 +146,17 @@ export class SharedValues {
         { details: { bytes: bytes.length, limit: this.#valueBytesMax } },
       );
     }
-    this.#replica().write({ collection, key }, bytes);
+    this.#backend.write({ collection, key }, bytes);
   }
 
   #delete(collection: string, key: string): boolean {
-    if (this.#replica().table.get({ collection, key })?.value === undefined) return false;
-    this.#replica().write({ collection, key }, undefined);
+    if (this.#backend.table.get({ collection, key })?.value === undefined) return false;
+    this.#backend.write({ collection, key }, undefined);
     return true;
   }
 
   *#living(collection: string): IterableIterator<Entry> {
-    for (const entry of this.#replica().table.entriesOf(collection)) {
+    for (const entry of this.#backend.table.entriesOf(collection)) {
       if (entry.value !== undefined) yield entry;
     }
   }

@@ -6,9 +6,9 @@
  * clock never falls behind a stamp that it has seen, so overwriting a value after reading it yields
  * a greater stamp despite clock skew.
  *
- * Invariants: {@link compareStamps} is a total order; a clock's stamps strictly increase; a clock
- * ignores stamps beyond the allowed drift, so one faulty clock cannot push the others into the
- * future.
+ * Invariants: {@link compareStamps} is a total order; a write's stamp exceeds the one it replaces.
+ * A clock ignores stamps beyond the allowed drift, its own included, so a faulty wall clock cannot
+ * push it or the others into the future.
  */
 import { assert } from '../../base/assert.ts';
 
@@ -51,7 +51,7 @@ export class HybridClock {
   readonly #writer: string;
   readonly #wallMs: () => number;
   readonly #driftMaxMs: number;
-  /** The greatest time issued or observed. It never decreases. */
+  /** The greatest time issued or observed, within the allowed drift. */
   #lastWallMs = 0;
   #lastCounter = 0;
 
@@ -66,20 +66,22 @@ export class HybridClock {
     return Math.min(wallMsMax, Math.max(0, Math.floor(this.#wallMs())));
   }
 
-  /** Returns a stamp greater than any that this clock has issued or observed. */
-  next(): Stamp {
+  /** The latest wall time that an acceptable stamp has now. */
+  acceptsUntilMs(): number {
+    return Math.floor(this.nowMs() + this.#driftMaxMs);
+  }
+
+  /** Returns a stamp greater than `replaced`, and than any acceptable one issued or observed. */
+  next(replaced: Stamp | undefined): Stamp {
     const nowMs = this.nowMs();
-    if (nowMs > this.#lastWallMs) {
-      this.#lastWallMs = nowMs;
-      this.#lastCounter = 0;
-    } else if (this.#lastCounter < counterMax) {
-      this.#lastCounter++;
-    } else {
-      this.#lastWallMs++;
-      this.#lastCounter = 0;
-    }
-    assert(this.#lastWallMs <= wallMsMax, 'the hybrid clock overflowed');
-    return { wallMs: this.#lastWallMs, counter: this.#lastCounter, writer: this.#writer };
+    const isUsable = this.#lastWallMs >= nowMs && this.#lastWallMs <= this.acceptsUntilMs();
+    const stamp = isUsable
+      ? this.#after({ wallMs: this.#lastWallMs, counter: this.#lastCounter })
+      : { wallMs: nowMs, counter: 0, writer: this.#writer };
+    this.#lastWallMs = stamp.wallMs;
+    this.#lastCounter = stamp.counter;
+    const isNewest = replaced === undefined || compareStamps(stamp, replaced) > 0;
+    return isNewest ? stamp : this.#after(replaced);
   }
 
   /**
@@ -88,7 +90,7 @@ export class HybridClock {
    * @returns false, with nothing changed, if it is further ahead than the allowed drift.
    */
   witness(stamp: Stamp): boolean {
-    if (stamp.wallMs > this.nowMs() + this.#driftMaxMs) return false;
+    if (stamp.wallMs > this.acceptsUntilMs()) return false;
     if (stamp.wallMs > this.#lastWallMs) {
       this.#lastWallMs = stamp.wallMs;
       this.#lastCounter = stamp.counter;
@@ -96,5 +98,11 @@ export class HybridClock {
       this.#lastCounter = stamp.counter;
     }
     return true;
+  }
+
+  #after({ wallMs, counter }: Omit<Stamp, 'writer'>): Stamp {
+    if (counter < counterMax) return { wallMs, counter: counter + 1, writer: this.#writer };
+    assert(wallMs < wallMsMax, 'the hybrid clock overflowed');
+    return { wallMs: wallMs + 1, counter: 0, writer: this.#writer };
   }
 }

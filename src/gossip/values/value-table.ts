@@ -4,18 +4,27 @@
  * A delete leaves a tombstone, because a key that is merely gone would be brought back by the next
  * member that still holds it. Tombstones are reaped when they are `tombstoneMs` old; by then gossip
  * has long carried them everywhere. (A member that was cut off for longer may bring a deleted key
- * back; values live in memory, so a restart is not such a case.)
+ * back; values live in memory, so a restart is not such a case.) The time that a tombstone has
+ * left is fixed when it is stored, so a jump of the wall clock does not reap it.
  *
  * For comparing two stores cheaply, keys are spread over {@link bucketCount} buckets, and each
- * bucket keeps the exclusive-or of the hashes of its entries. Tombstones due to be reaped are left
- * out, so that a member that has already reaped them and one that has not agree.
+ * bucket keeps the exclusive-or of the hashes of its entries. Expired tombstones are reaped first,
+ * so that members agree.
  *
  * `entriesMax` and `bytesMax` are strict limits for local writes. Remote writes may exceed them by
  * a quarter, so that concurrent writes near the limit still converge. Beyond that, they are
  * rejected and counted.
  */
 import { QuorateError } from '../../base/errors.ts';
-import { compareEntries, type Entry, type EntryKey, encodeEntry, hashBytes } from './entry.ts';
+import type { Clock } from '../../ports/clock.ts';
+import {
+  compareEntries,
+  type Entry,
+  type EntryKey,
+  encodeEntry,
+  hashBytes,
+  idOf,
+} from './entry.ts';
 
 /** The number of buckets that keys are hashed into for comparison. */
 export const bucketCount = 256;
@@ -33,6 +42,9 @@ export interface StoreLimits {
   readonly tombstoneMs: number;
 }
 
+/** The clocks of shared values. */
+export type Clocks = Pick<Clock, 'wallMs' | 'monotonicMs'>;
+
 /** The result of merging an entry. Only `applied` changes the store. */
 export type MergeResult = 'applied' | 'known' | 'expired' | 'full';
 
@@ -42,19 +54,27 @@ interface Stored {
   readonly high: number;
   readonly low: number;
   readonly bucket: number;
+  /** When it was stored, and when it expires if it is a tombstone, on the monotonic clock. */
+  readonly storedMs: number;
+  readonly expiresMs: number;
 }
 
 /** Holds the winning entry for each key. */
 export class ValueTable {
   readonly #limits: StoreLimits;
+  readonly #clock: Clocks;
   readonly #collections = new Map<string, Map<string, Stored>>();
   /** For each bucket, the XOR of its entries' 64-bit hashes, stored as two 32-bit halves. */
   readonly #hashes = new Uint32Array(bucketCount * 2);
   #entryCount = 0;
   #byteCount = 0;
+  #tombstoneCount = 0;
+  /** No tombstone expires earlier. */
+  #nextExpiryMs = Number.POSITIVE_INFINITY;
 
-  constructor(limits: StoreLimits) {
+  constructor(limits: StoreLimits, clock: Clocks) {
     this.#limits = limits;
+    this.#clock = clock;
   }
 
   /** How many keys there are, tombstones included. */
@@ -65,6 +85,13 @@ export class ValueTable {
   /** How many bytes the entries take on the wire. */
   get byteCount(): number {
     return this.#byteCount;
+  }
+
+  /** The size of the largest new entry that {@link merge} accepts. */
+  get freeBytes(): number {
+    const { entriesMax, bytesMax } = this.#limits;
+    if (this.#entryCount + 1 > entriesMax * foreignShare) return 0;
+    return Math.max(0, Math.floor(bytesMax * foreignShare) - this.#byteCount);
   }
 
   /** The entry under `key`, which may be a tombstone. */
@@ -84,11 +111,12 @@ export class ValueTable {
     for (const stored of this.#collections.get(collection)?.values() ?? []) yield stored.entry;
   }
 
-  /** The entries whose keys fall into one of `buckets`, without tombstones due to be reaped. */
-  *entriesIn(buckets: ReadonlySet<number>, nowMs: number): IterableIterator<Entry> {
+  /** The entries whose keys fall into one of `buckets`, or all of them. */
+  *entriesIn(buckets?: ReadonlySet<number>): IterableIterator<Entry> {
+    this.reap();
     for (const collection of this.#collections.values()) {
       for (const stored of collection.values()) {
-        if (buckets.has(stored.bucket) && !this.#isExpired(stored.entry, nowMs)) yield stored.entry;
+        if (buckets?.has(stored.bucket) ?? true) yield stored.entry;
       }
     }
   }
@@ -98,66 +126,84 @@ export class ValueTable {
    * be exceeded.
    */
   put(entry: Entry): void {
-    const stored = store(entry);
-    if (!this.#fits(stored, 1)) {
-      throw new QuorateError(
-        'gossip-values-full',
-        'the shared values have reached their entry or byte limit',
-        {
-          details: { entries: this.#entryCount, bytes: this.#byteCount },
-        },
-      );
-    }
+    const stored = this.#store(entry, this.#limits.tombstoneMs);
+    if (!this.#fits(stored, 1)) throw this.#full();
     this.#replace(stored);
   }
 
   /** Stores a remote entry if it wins over the local one. */
-  merge(entry: Entry, nowMs: number): MergeResult {
+  merge(entry: Entry): MergeResult {
     const current = this.get(entry);
     if (current !== undefined && compareEntries(entry, current) <= 0) return 'known';
-    if (current === undefined && this.#isExpired(entry, nowMs)) return 'expired';
-    const stored = store(entry);
+    const leftMs = entry.stamp.wallMs + this.#limits.tombstoneMs - this.#clock.wallMs();
+    if (current === undefined && entry.value === undefined && leftMs <= 0) return 'expired';
+    const stored = this.#store(entry, leftMs);
     if (!this.#fits(stored, foreignShare)) return 'full';
     this.#replace(stored);
     return 'applied';
   }
 
+  /** Dates a stored entry at the time when it was stored, by today's wall clock, and returns it. */
+  restamp(key: EntryKey): Entry {
+    const { entry, storedMs } = this.#collections.get(key.collection)!.get(key.key)!;
+    const ageMs = this.#clock.monotonicMs() - storedMs;
+    const wallMs = Math.max(0, Math.floor(this.#clock.wallMs() - ageMs));
+    const dated = { ...entry, stamp: { ...entry.stamp, wallMs } };
+    this.#replace({ ...this.#store(dated, this.#limits.tombstoneMs - ageMs), storedMs });
+    return dated;
+  }
+
   /** Removes expired tombstones and returns their number. */
-  reap(nowMs: number): number {
-    let reaped = 0;
+  reap(): number {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#nextExpiryMs) return 0;
+    const before = this.#entryCount;
+    this.#nextExpiryMs = Number.POSITIVE_INFINITY;
     for (const collection of this.#collections.values()) {
       for (const stored of collection.values()) {
-        if (!this.#isExpired(stored.entry, nowMs)) continue;
-        this.#remove(stored);
-        reaped++;
+        if (stored.expiresMs <= nowMs) this.#remove(stored);
+        else this.#nextExpiryMs = Math.min(this.#nextExpiryMs, stored.expiresMs);
       }
     }
-    return reaped;
+    return before - this.#entryCount;
   }
 
-  /** The 64-bit hashes of all buckets at `nowMs`, each as two 32-bit halves. */
-  bucketHashes(nowMs: number): Uint32Array {
-    const hashes = this.#hashes.slice();
-    // Remove expired tombstones from the hashes. There are few, because they are reaped frequently.
-    for (const collection of this.#collections.values()) {
-      for (const stored of collection.values()) {
-        if (this.#isExpired(stored.entry, nowMs)) toggle(hashes, stored);
-      }
-    }
-    return hashes;
+  /** The 64-bit hashes of all buckets, each as two 32-bit halves. */
+  bucketHashes(): Uint32Array {
+    this.reap();
+    return this.#hashes.slice();
   }
 
-  #isExpired(entry: Entry, nowMs: number): boolean {
-    return entry.value === undefined && entry.stamp.wallMs + this.#limits.tombstoneMs <= nowMs;
+  #store(entry: Entry, tombstoneMs: number): Stored {
+    const encoded = encodeEntry(entry);
+    const bucket = hashBytes(new TextEncoder().encode(idOf(entry))).low % bucketCount;
+    const storedMs = this.#clock.monotonicMs();
+    const expiresMs = entry.value === undefined ? storedMs + tombstoneMs : Number.POSITIVE_INFINITY;
+    return { entry, bytes: encoded.length, ...hashBytes(encoded), bucket, storedMs, expiresMs };
   }
 
   #fits(stored: Stored, share: number): boolean {
     const current = this.#collections.get(stored.entry.collection)?.get(stored.entry.key);
     const entries = this.#entryCount + (current === undefined ? 1 : 0);
     const bytes = this.#byteCount + stored.bytes - (current?.bytes ?? 0);
-    // Always allow a write that does not grow the store, so that a full store can be emptied.
-    if (current !== undefined && stored.bytes <= current.bytes) return true;
-    return entries <= this.#limits.entriesMax * share && bytes <= this.#limits.bytesMax * share;
+    // Always allow a delete or a write that does not grow the store, so that it can be emptied.
+    const isDelete = stored.entry.value === undefined;
+    if (current !== undefined && (isDelete || stored.bytes <= current.bytes)) return true;
+    const { entriesMax, bytesMax } = this.#limits;
+    if (entries <= entriesMax * share && bytes <= bytesMax * share) return true;
+    return this.reap() > 0 && this.#fits(stored, share);
+  }
+
+  #full(): QuorateError {
+    const { entriesMax, bytesMax, tombstoneMs } = this.#limits;
+    const [entries, bytes, tombstones] = [this.#entryCount, this.#byteCount, this.#tombstoneCount];
+    return new QuorateError(
+      'gossip-values-full',
+      `the shared values are full, with ${entries} of ${entriesMax} keys and ${bytes} of ${bytesMax} bytes. ` +
+        `${tombstones} keys are tombstones, which count for ${tombstoneMs} ms after their deletion. ` +
+        'On all members, raise `values.entriesMax` or `values.bytesMax`, or lower `values.tombstoneMs`',
+      { details: { entries, bytes, tombstones } },
+    );
   }
 
   #replace(stored: Stored): void {
@@ -165,33 +211,25 @@ export class ValueTable {
     const collection = this.#collections.get(name) ?? new Map<string, Stored>();
     this.#collections.set(name, collection);
     const current = collection.get(key);
-    if (current === undefined) {
-      this.#entryCount++;
-    } else {
-      this.#byteCount -= current.bytes;
-      toggle(this.#hashes, current);
-    }
+    if (current !== undefined) this.#count(current, -1);
     collection.set(key, stored);
-    this.#byteCount += stored.bytes;
-    toggle(this.#hashes, stored);
+    this.#count(stored, 1);
+    this.#nextExpiryMs = Math.min(this.#nextExpiryMs, stored.expiresMs);
   }
 
   #remove(stored: Stored): void {
     const collection = this.#collections.get(stored.entry.collection);
     collection?.delete(stored.entry.key);
     if (collection?.size === 0) this.#collections.delete(stored.entry.collection);
-    this.#entryCount--;
-    this.#byteCount -= stored.bytes;
+    this.#count(stored, -1);
+  }
+
+  #count(stored: Stored, by: 1 | -1): void {
+    this.#entryCount += by;
+    this.#byteCount += by * stored.bytes;
+    if (stored.entry.value === undefined) this.#tombstoneCount += by;
     toggle(this.#hashes, stored);
   }
-}
-
-function store(entry: Entry): Stored {
-  const encoded = encodeEntry(entry);
-  const { high, low } = hashBytes(encoded);
-  const names = new TextEncoder().encode(`${entry.collection}\u0000${entry.key}`);
-  const bucket = hashBytes(names).low % bucketCount;
-  return { entry, bytes: encoded.length, high, low, bucket };
 }
 
 /** Adds an entry to its bucket's hash or removes it: XOR is its own inverse. */

@@ -4,7 +4,7 @@
  * subject are missing.
  */
 
-import { formatIp } from './ip.ts';
+import { formatIp, readAnnounced } from './ip.ts';
 import {
   type AckMessage,
   type AliveMessage,
@@ -158,7 +158,7 @@ function decodeAlive(reader: MsgpackReader): AliveMessage {
     type: 'alive',
     incarnation: present(fields.Incarnation),
     node: present(fields.Node),
-    address: { host: formatIp(present(fields.Addr)), port: fields.Port ?? 0 },
+    ...readAnnounced(present(fields.Addr), fields.Port ?? 0),
     meta: fields.Meta ?? noBytes,
     versions: fields.Vsn ?? noBytes,
   };
@@ -171,7 +171,7 @@ export function decodePushPullNode(reader: MsgpackReader): PushPullNode {
   if (state === undefined) throw new WireError('unknown-state');
   return {
     name: present(fields.Name),
-    address: { host: formatIp(present(fields.Addr)), port: fields.Port ?? 0 },
+    ...readAnnounced(present(fields.Addr), fields.Port ?? 0),
     meta: fields.Meta ?? noBytes,
     incarnation: fields.Incarnation ?? 0,
     state,
@@ -184,10 +184,12 @@ export function decodePushPullHeader(reader: MsgpackReader): {
   nodes: number;
   userStateBytes: number;
   join: boolean;
+  sender: string | undefined;
 } {
-  const fields = readFields(reader, { Nodes: uint, UserStateLen: uint, Join: flag });
+  const readers = { Nodes: uint, UserStateLen: uint, Join: flag, QuorateSender: nameText };
+  const fields = readFields(reader, readers);
   const { Nodes = 0, UserStateLen = 0, Join = false } = fields;
-  return { nodes: Nodes, userStateBytes: UserStateLen, join: Join };
+  return { nodes: Nodes, userStateBytes: UserStateLen, join: Join, sender: fields.QuorateSender };
 }
 
 /** The length of a user message over TCP. */

@@ -28,6 +28,7 @@ import {
   tagsMagic,
   type WireFilter,
 } from './serf-messages.ts';
+import { textOf } from './text.ts';
 import { WireError } from './wire-error.ts';
 
 const expressionBytesMax = 1_024;
@@ -206,7 +207,7 @@ export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> {
   const reader = new MsgpackReader(meta);
   if (meta.length === 0) return tags;
   if (meta[0] !== tagsMagic) {
-    tags.set('role', new TextDecoder().decode(meta));
+    tags.set('role', textOf(meta));
     return tags;
   }
   reader.byte();

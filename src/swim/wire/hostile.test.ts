@@ -306,10 +306,21 @@ describe('msgpack', () => {
     );
   });
 
-  it('rejects names that are not UTF-8, since they would be ambiguous', () => {
-    expect(() => new MsgpackReader(Uint8Array.of(0xa2, 0xc3, 0x28)).string(10)).toThrow(
-      'invalid-utf8',
+  it('writes a string back with the bytes that it read, whether or not they are UTF-8', () => {
+    const edges = [
+      0x41, 0x80, 0x8f, 0x90, 0xa0, 0xbd, 0xbf, 0xc0, 0xc2, 0xe0, 0xed, 0xef, 0xf0, 0xf4,
+    ];
+    const bytes = fc.array(fc.constantFrom(...edges), { maxLength: 60, size: 'max' });
+    fc.assert(
+      fc.property(bytes, (list) => {
+        const sent = new MsgpackWriter().raw(Uint8Array.from(list)).finish();
+        const text = new MsgpackReader(sent).string(100);
+        expect(new MsgpackWriter().string(text).finish()).toEqual(sent);
+      }),
+      { numRuns: 1_000 },
     );
+    const mixed = Uint8Array.of(0xa4, 0xc3, 0xbc, 0xfc, 0x21);
+    expect(new MsgpackReader(mixed).string(10)).toBe('ü\udcfc!');
   });
 });
 

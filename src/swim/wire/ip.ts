@@ -1,9 +1,28 @@
 /**
  * Converts IP addresses between text and bytes. memberlist treats the 4-byte and 16-byte forms of
- * an IPv4 address as different, so the mapped form is read as IPv4 and never written.
+ * an IPv4 address as different. We compare only the text, and remember the form to pass it on.
  */
+import type { Address } from '../api.ts';
 import { WireError } from './wire-error.ts';
 
+/** A member's address in the form that the member announced. */
+export interface AnnouncedAddress {
+  readonly address: Address;
+  /** Whether it is IPv4 in 16 bytes, as from a Serf agent that binds to all addresses. */
+  readonly isMapped?: boolean;
+}
+
+export function readAnnounced(ip: Uint8Array, port: number): AnnouncedAddress {
+  const address = { host: formatIp(ip), port };
+  return isMapped(ip) ? { address, isMapped: true } : { address };
+}
+
+export function announcedBytes({ address, isMapped }: AnnouncedAddress): Uint8Array {
+  const ip = parseIp(address.host) ?? new Uint8Array(0);
+  return isMapped ? Uint8Array.of(...mappedPrefix, ...ip) : ip;
+}
+
+const mappedPrefix = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 const [dot, zero] = [0x2e, 0x30];
 
 /** Parses a numeric IP address into bytes. Returns `undefined` if the text is not one. */
@@ -65,8 +84,7 @@ function parseIpv6(text: string): Uint8Array | undefined {
 }
 
 function isMapped(bytes: Uint8Array): boolean {
-  for (let index = 0; index < 10; index++) if (bytes[index] !== 0) return false;
-  return bytes[10] === 0xff && bytes[11] === 0xff;
+  return bytes.length === 16 && mappedPrefix.every((byte, index) => bytes[index] === byte);
 }
 
 /** Formats 4 or 16 bytes as in RFC 5952. @throws WireError `bad-address` for other lengths. */

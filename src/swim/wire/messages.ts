@@ -4,7 +4,7 @@
  * {@link file://./packet.ts packet} for framing.
  */
 import type { Address } from '../api.ts';
-import { parseIp } from './ip.ts';
+import { type AnnouncedAddress, announcedBytes, parseIp } from './ip.ts';
 import { fieldName, MsgpackWriter } from './msgpack-writer.ts';
 
 export const messageTypes = {
@@ -80,11 +80,10 @@ export interface DeadMessage {
   readonly from: string;
 }
 
-export interface AliveMessage {
+export interface AliveMessage extends AnnouncedAddress {
   readonly type: 'alive';
   readonly incarnation: number;
   readonly node: string;
-  readonly address: Address;
   readonly meta: Uint8Array;
   /** Memberlist's minimum, maximum and current protocol version, then Serf's; empty if not sent. */
   readonly versions: Uint8Array;
@@ -112,9 +111,8 @@ export const wireStates = ['alive', 'suspect', 'dead', 'left'] as const;
 export type WireState = (typeof wireStates)[number];
 
 /** One member in a push/pull. */
-export interface PushPullNode {
+export interface PushPullNode extends AnnouncedAddress {
   readonly name: string;
-  readonly address: Address;
   readonly meta: Uint8Array;
   readonly incarnation: number;
   readonly state: WireState;
@@ -127,6 +125,8 @@ export interface PushPullMessage {
   readonly join: boolean;
   readonly nodes: readonly PushPullNode[];
   readonly userState: Uint8Array;
+  /** Quorate extension: the sender's name, in a field that memberlist ignores. */
+  readonly sender?: string | undefined;
 }
 
 const field = {
@@ -142,6 +142,7 @@ const field = {
   nodes: fieldName('Nodes'),
   payload: fieldName('Payload'),
   port: fieldName('Port'),
+  sender: fieldName('QuorateSender'),
   seqNo: fieldName('SeqNo'),
   sourceAddr: fieldName('SourceAddr'),
   sourceNode: fieldName('SourceNode'),
@@ -223,7 +224,7 @@ function encodeAccusation(
 
 export function encodeAlive(message: Omit<AliveMessage, 'type'>): Uint8Array {
   writer.byte(messageTypes.alive).map(6);
-  writer.plain(field.addr).raw(ipBytesOf(message.address));
+  writer.plain(field.addr).raw(announcedBytes(message));
   writer.plain(field.incarnation).uint(message.incarnation);
   writer.plain(field.meta).raw(message.meta);
   writer.plain(field.node).string(message.node);
@@ -244,13 +245,14 @@ export function encodeUserStream(payload: Uint8Array): Uint8Array {
 }
 
 export function encodePushPull(message: Omit<PushPullMessage, 'type'>): Uint8Array {
-  writer.byte(messageTypes.pushPull).map(3);
+  writer.byte(messageTypes.pushPull).map(message.sender === undefined ? 3 : 4);
   writer.plain(field.join).boolean(message.join);
   writer.plain(field.nodes).uint(message.nodes.length);
+  if (message.sender !== undefined) writer.plain(field.sender).string(message.sender);
   writer.plain(field.userStateLen).uint(message.userState.length);
   for (const node of message.nodes) {
     writer.map(7);
-    writer.plain(field.addr).raw(ipBytesOf(node.address));
+    writer.plain(field.addr).raw(announcedBytes(node));
     writer.plain(field.incarnation).uint(node.incarnation);
     writer.plain(field.meta).raw(node.meta);
     writer.plain(field.name).string(node.name);

@@ -5,9 +5,9 @@
  */
 
 import { viewOf } from '../../base/xxhash32.ts';
+import { textOf } from './text.ts';
 import { NeedMoreBytes, WireError } from './wire-error.ts';
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Reads msgpack values. Throws {@link WireError}, or {@link NeedMoreBytes} on truncated input. */
@@ -105,7 +105,7 @@ export class MsgpackReader {
     }
   }
 
-  /** A string of at most `bytesMax` bytes of valid UTF-8. */
+  /** A string of at most `bytesMax` bytes. */
   string(bytesMax: number): string {
     const raw = this.raw();
     if (raw.length > bytesMax) throw new WireError('string-too-long');
@@ -230,29 +230,5 @@ export class MsgpackReader {
 
   #need(more: number): void {
     if (this.offset + more > this.#end) throw new NeedMoreBytes(this.offset + more);
-  }
-}
-
-// Created on demand: floats are rare, and a view costs more than decoding a typical message.
-
-/** Decodes strict UTF-8. @throws WireError `invalid-utf8` */
-export function textOf(raw: Uint8Array): string {
-  if (raw.length <= 32) {
-    let text = '';
-    for (let index = 0; index < raw.length; index++) {
-      const unit = raw[index]!;
-      if (unit >= 0x80) return decodeUtf8(raw);
-      text += String.fromCharCode(unit);
-    }
-    return text;
-  }
-  return decodeUtf8(raw);
-}
-
-function decodeUtf8(raw: Uint8Array): string {
-  try {
-    return decoder.decode(raw);
-  } catch {
-    throw new WireError('invalid-utf8');
   }
 }

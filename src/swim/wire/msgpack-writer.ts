@@ -6,8 +6,8 @@
  * forms, which old peers reject.
  */
 import { ByteWriter } from '../../base/binary.ts';
+import { bytesOfText } from './text.ts';
 
-const encoder = new TextEncoder();
 const nonAscii = /[\u0080-\uffff]/;
 
 /** Encodes a struct field name for the wire. */
@@ -80,7 +80,7 @@ export class MsgpackWriter {
 
   string(text: string): this {
     // Nearly all names are short and ASCII, and a loop copies those faster than the encoder.
-    if (text.length > 31 || nonAscii.test(text)) return this.raw(encoder.encode(text));
+    if (text.length > 31 || nonAscii.test(text)) return this.raw(bytesOfText(text));
     this.byte(0xa0 | text.length);
     for (let at = 0; at < text.length; at++) this.byte(text.charCodeAt(at));
     return this;

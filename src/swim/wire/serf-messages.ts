@@ -6,7 +6,7 @@
  */
 import type { Address } from '../api.ts';
 import type { Coordinate } from '../coordinate.ts';
-import { parseIp } from './ip.ts';
+import { type AnnouncedAddress, announcedBytes, parseIp } from './ip.ts';
 import { fieldName, MsgpackWriter } from './msgpack-writer.ts';
 
 export const serfTypes = {
@@ -134,7 +134,7 @@ export interface ConflictResponse {
 }
 
 /** The full member record sent in a conflict response. */
-export interface ConflictRecord extends ConflictResponse {
+export interface ConflictRecord extends ConflictResponse, AnnouncedAddress {
   readonly tags: ReadonlyMap<string, string>;
   /** Serf's status code: 1 alive, 2 leaving, 3 left, 4 failed. */
   readonly status: number;
@@ -308,7 +308,7 @@ export function encodeConflictResponse(record: ConflictRecord): Uint8Array {
   const [protocolMin, protocolMax, protocolCur, delegateMin, delegateMax, delegateCur] =
     record.versions;
   writer.byte(serfTypes.conflictResponse).map(11);
-  key('Addr').raw(ipBytesOf(record.address));
+  key('Addr').raw(announcedBytes(record));
   key('DelegateCur').uint(delegateCur ?? 0);
   key('DelegateMax').uint(delegateMax ?? 0);
   key('DelegateMin').uint(delegateMin ?? 0);

@@ -175,7 +175,8 @@ export class StreamReader {
       this.#offset = reader.offset;
     }
     const userState = reader.plain(header.userStateBytes);
-    return { type: 'push-pull', join: header.join, nodes, userState };
+    const { join, sender } = header;
+    return { type: 'push-pull', join, nodes, userState, sender };
   }
 
   #passLabel(): void {
