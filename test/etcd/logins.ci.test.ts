@@ -38,7 +38,7 @@ async function serve(login: 'simple' | 'jwt' | 'certificate') {
     await kv.userGrantRole({ user: name, role: 'root' });
   }
   const logIn = (name: string) => side.answer(ask(auth.authenticate, { name, password: 'old' }));
-  return { kv, side, logIn, tls: certificates.client('app', 'ca') };
+  return { kv, side, logIn, endpoint: own.endpoint, tls: certificates.client('app', 'ca') };
 }
 
 test.each(['simple', 'jwt'] as const)(
@@ -83,6 +83,18 @@ test.each(['simple', 'jwt'] as const)(
     expect(stream.messages[1]).toMatchObject({ watch_id: '-1', cancel_reason: refused });
   },
 );
+
+test("a rejected keep-alive leaves the gateway's connection usable", async () => {
+  const { kv, endpoint } = await serve('simple');
+  await kv.authEnable();
+  const gateway = new Side(`http://${endpoint}`, 'gateway');
+  onTestFinished(() => gateway.close());
+  const request = ask(pb.Lease.method.leaseKeepAlive, { ID: 1n });
+  for (let i = 0; i < 20; i++)
+    expect(await gateway.answer(request)).toMatchObject({
+      message: 'etcdserver: user name is empty',
+    });
+});
 
 test('a JWT needs the claims of a current login', async () => {
   const { kv, side } = await serve('jwt');

@@ -185,8 +185,10 @@ export class Http1Connections {
     const { timer } = connection;
     exchange.keepOpen = () => {
       clearTimeout(timer);
-      // A response that ends before its request leaves the connection unusable.
-      response.once('finish', () => message.complete || socket.destroySoon());
+      // After the response, the rest of the request is of no use, and gets the usual limit again.
+      response.once('finish', () => {
+        if (!message.complete) connection.timer = setTimeout(() => socket.destroy(), bodyTimeoutMs);
+      });
     };
     return exchange;
   }

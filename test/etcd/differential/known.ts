@@ -8,6 +8,8 @@ export interface Situation extends AnyRequest {
   readonly ours: Json;
   /** The caller's user was deleted or got a new password after the login, or never existed. */
   readonly isRevoked: boolean;
+  /** For HashKV: no key exists. */
+  readonly isEmpty: boolean;
 }
 
 /** Requests that only Quorate rejects. They are not sent to etcd, so that the states stay equal. */
@@ -33,6 +35,8 @@ export const different: Record<string, (situation: Situation, theirs: Json) => b
   },
   'HashKV at the compaction revision': ({ method, json, ours }, theirs) =>
     method.name === 'HashKV' && ours.compact_revision === json.revision && !theirs.code,
+  'HashKV of a compacted store without keys': ({ ours, isEmpty }, theirs) =>
+    isEmpty && ours.compact_revision > 0 && ours.compact_revision === theirs.compact_revision,
   // Two errors about access must be equal, because clients decide by them whether to log in again.
   'a request that is wrong in two ways': ({ ours }, theirs) =>
     ours.code > 0 && theirs.code > 0 && !(isAboutAccess(ours) && isAboutAccess(theirs)),

@@ -273,9 +273,10 @@ export class RequestMaker {
       case 11:
       case 13: {
         const permType = this.#pick([0, 1, 2] as const);
+        // etcd can keep two grants of one range if another has the same start, so the starts differ.
         const [from, to] = this.#pick([
-          ['a', ''],
-          ['a', 'b'],
+          ['ab', ''],
+          ['a\0', 'b'],
           ['b', '\0'],
           ['aa', 'c'],
           ['b', 'a'],

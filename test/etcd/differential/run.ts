@@ -10,6 +10,7 @@ import { transcripts, type Watched, Watches } from './watches.ts';
 
 const auth = pb.Auth.method;
 const kv = pb.KV.method;
+const everything = { key: 'AA==', range_end: 'AA==' };
 const changesAccess = /^(Auth(En|Dis)able|(User|Role)(Add|Delete|Change|Grant|Revoke))/;
 
 export interface RunOptions {
@@ -53,9 +54,12 @@ export class Run {
         this.#random.below(8)
       ]!;
       const roll = this.#random.below(100);
-      if (roll < 8) await this.#watch(this.#maker.watch(), user);
+      const request = roll < 8 ? this.#maker.watch() : this.#maker.next();
+      // The two servers authorize an empty range differently, which could split their states.
+      const caller = hasEmptyRange(request.json) ? 'root' : user;
+      if (roll < 8) await this.#watch(request, caller);
       else if (roll < 10) this.watches.stall();
-      else await this.#call(this.#maker.next(), user);
+      else await this.#call(request, caller);
     }
     await this.watches.compare();
     for (const watched of this.watches.live) this.watches.drop(watched);
@@ -111,7 +115,8 @@ export class Run {
     const logins = this.#logins(user);
     const ours = await this.#sides[1].answer(request, logins[1]);
     const isRevoked = this.#revoked.has(user) || !this.#passwords.has(user);
-    const situation = { ...request, ours, isRevoked };
+    const isEmpty = name === 'HashKV' && !(await this.#count('root', everything)).count;
+    const situation = { ...request, ours, isRevoked, isEmpty };
     if (Object.values(stricter).some((covers) => covers(situation))) this.counts.known++;
     else {
       const theirs = await this.#sides[0].answer(request, logins[0]);
@@ -153,16 +158,22 @@ export class Run {
     if (this.#isEnabled) await this.watches.expectRevoked((watched) => this.#mayRead(watched));
   }
 
-  /** Asks etcd whether a new login of the watch's user may read its range. */
-  async #mayRead({ user: name, range }: Watched): Promise<boolean> {
-    const password = this.#passwords.get(name);
-    if (password === undefined) return false;
+  async #mayRead({ user, range }: Watched): Promise<boolean> {
+    return this.#passwords.has(user) && !(await this.#count(user, range)).code;
+  }
+
+  /** Counts keys on etcd, with a new login. */
+  async #count(name: string, range: Json): Promise<Json> {
     const [etcd] = this.#sides;
     const tls = this.#options.tls(name);
-    const { token }: Json = tls
-      ? {}
-      : await etcd.answer(ask(auth.authenticate, { name, password }));
-    const request = { method: kv.range, json: { ...range, count_only: true } };
-    return !(await etcd.answer(request, { tls, token })).code;
+    const login = ask(auth.authenticate, { name, password: this.#passwords.get(name) ?? '' });
+    const { token }: Json = tls ? {} : await etcd.answer(login);
+    return etcd.answer({ method: kv.range, json: { ...range, count_only: true } }, { tls, token });
   }
+}
+
+function hasEmptyRange(json: Json): boolean {
+  const [key, end] = [atob(json.key ?? ''), atob(json.range_end ?? '')];
+  if (end !== '' && end !== '\0' && end <= key) return true;
+  return Object.values(json).some((inner) => typeof inner === 'object' && hasEmptyRange(inner));
 }
