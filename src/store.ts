@@ -50,6 +50,7 @@ import {
 } from './store/open-options.ts';
 import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
+import { runningWork } from './store/runtime/running-work.ts';
 import { runScopes } from './store/schedules/run-scopes.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
 import type { StrictStore } from './store/strict-store.ts';
@@ -134,6 +135,8 @@ export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { StoreCommandContext } from './store/machines/context.ts';
 export { machine } from './store/machines/define.ts';
 export type {
+  LiveCalls,
+  LiveOptions,
   StoreCommandOptions,
   StoreMachine,
   StoreQueryOptions,
@@ -180,6 +183,8 @@ lockScopes.storage = new AsyncLocalStorage();
 runScopes.storage = new AsyncLocalStorage();
 callContexts.storage = new AsyncLocalStorage();
 callContexts.bind = bindContext;
+callContexts.detached = bindContext((callback) => callback());
+runningWork.storage = new AsyncLocalStorage();
 idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);

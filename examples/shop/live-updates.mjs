@@ -41,17 +41,17 @@ export function streamChannel(channel) {
   };
 }
 
-/** Streams the result of a query whenever its machine changes. Local queries need no round trip. */
+/** Streams a live query. All browsers share its runs, and a slow one skips to the latest result. */
 export function streamQuery(machine, name) {
   return async (_request, response) => {
     if (response.destroyed) return;
+    const closed = new AbortController();
+    response.on('close', () => closed.abort());
     response.type('text/event-stream').write('retry: 500\n\n');
-    const send = async () => {
-      const result = await machine.queries[name](undefined, { consistency: 'local' });
-      // A browser that does not keep up reconnects, instead of filling this process's memory.
-      if (!response.write(`data: ${JSON.stringify(result)}\n\n`)) response.destroy();
-    };
-    response.on('close', machine.onChange(send));
-    await send();
+    for await (const result of machine.live[name](undefined, { signal: closed.signal }))
+      await new Promise((resolve) =>
+        response.write(`data: ${JSON.stringify(result)}\n\n`, resolve),
+      );
+    response.end();
   };
 }

@@ -43,12 +43,12 @@ export function unknown(what: 'command' | 'query', name: string): QuorateError {
   return new QuorateError('unknown-command', `the machine has no ${what} ${name}`);
 }
 
-type AnyCall = (input?: unknown, options?: unknown) => Promise<unknown>;
+type AnyCall = (input?: unknown, options?: unknown) => unknown;
 
 /** Creates one function per name. `__proto__` is treated as an ordinary name. */
 export function callsFor(
   names: Iterable<string>,
-  call: (name: string, input: unknown, options: unknown) => Promise<unknown>,
+  call: (name: string, input: unknown, options: unknown) => unknown,
 ): object {
   const calls: Record<string, AnyCall> = Object.create(null);
   for (const name of names) calls[name] = (input, options) => call(name, input, options);

@@ -20,6 +20,8 @@ const known = {
   prefill: [true, false],
   changed: true,
   changesKeptMax: true,
+  strict: [true, false],
+  retired: 'list',
 };
 
 /** @throws QuorateError `invalid-config`, which names what is missing or wrong */

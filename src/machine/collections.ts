@@ -6,6 +6,7 @@
  */
 import type { Key } from './key.ts';
 import { absent } from './key-tree.ts';
+import { scanRangeOf } from './range-options.ts';
 import type { CollectionTable } from './table.ts';
 
 /** A range bound. For array keys it may be a prefix, which sorts before all keys that extend it. */
@@ -17,6 +18,11 @@ export interface RangeOf<K> {
   readonly from?: BoundOf<K>;
   /** The exclusive end. Default: no upper bound. */
   readonly to?: BoundOf<K>;
+  /**
+   * Only the keys that start with this text, or with these elements. Only `store.machine()` supports it:
+   * a Raft group ignores it, with a warning. Default: all keys.
+   */
+  readonly prefix?: K extends string ? string : K extends readonly Key[] ? readonly Key[] : never;
   /** Iterates in descending key order. Default false. */
   readonly reverse?: boolean;
   /** The maximum number of entries. Default: no limit. */
@@ -81,11 +87,9 @@ export class StateMap<K extends Key, V> {
 /** A sorted map with range queries. Declare it with `orderedMap()`. */
 export class StateOrderedMap<K extends Key, V> extends StateMap<K, V> {
   /** Entries of a range, in order. */
-  *range({
-    limit = Number.POSITIVE_INFINITY,
-    ...range
-  }: RangeOf<K> = {}): IterableIterator<[K, V]> {
-    let left = limit;
+  *range(options: RangeOf<K> = {}): IterableIterator<[K, V]> {
+    const range = scanRangeOf(options, this.table);
+    let { limit: left = Number.POSITIVE_INFINITY } = options;
     if (left <= 0) return;
     for (const entry of this.table.entries(range)) {
       yield entry as [K, V];

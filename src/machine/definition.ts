@@ -61,6 +61,14 @@ export interface MachineInit<
   readonly changed?: readonly (keyof Commands & string)[];
   /** How many recent commands are retained for `changes()`. Default 1,000. */
   readonly changesKeptMax?: number;
+  /**
+   * For `store.machine()`: rejects a reused idempotency key, a change after `set()` and an unknown option
+   * of `range()` instead of warning, and does not turn a bug in a command into a `Refusal`. It has no
+   * effect in a Raft group. Default false.
+   */
+  readonly strict?: boolean;
+  /** For `store.machine()`: removed fields whose stored data needs no warning. Default: none. */
+  readonly retired?: readonly string[];
 }
 
 /** A {@link MachineInit} with any shape for the previous version's state. */
@@ -102,6 +110,10 @@ export class MachineDefinition<
   readonly prefill: boolean | undefined;
   readonly changesKeptMax: number;
   readonly onDisk: boolean;
+  /** @internal */
+  readonly isStrict: boolean;
+  /** @internal */
+  readonly retired: readonly string[];
 
   /** @throws QuorateError `invalid-config` */
   constructor(init: AnyInit<Shape, Commands, Queries, Schemas>) {
@@ -142,6 +154,8 @@ export class MachineDefinition<
     this.migrate = migrate as DefinitionFacts['migrate'];
     this.prefill = typeof init.prefill === 'boolean' ? init.prefill : undefined;
     this.changesKeptMax = init.changesKeptMax ?? changesKeptMaxDefault;
+    this.isStrict = init.strict === true;
+    this.retired = [...(init.retired || [])];
     this.queries = new Map(Object.entries(queries as Readonly<Record<string, DefinedQuery>>));
     this.commands = new Map(
       Object.entries(commands as Readonly<Record<string, DefinedCommand['run']>>).map(

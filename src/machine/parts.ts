@@ -31,6 +31,9 @@ export class Part<Collection> {
   /** Used internally. Wraps a table in the collection that commands see. */
   readonly over: (table: CollectionTable | Table) => Collection;
 
+  /** @internal A cell's initial value, as `freezeValue` returns it. */
+  initial: unknown;
+
   /** Use `map()`, `list()` or another collection function. */
   constructor(
     kind: Part<unknown>['kind'],
@@ -83,5 +86,7 @@ export function list<V>(options: PartOptions = {}): Part<StateList<V>> {
 /** Declares a single value that starts as `initial`. */
 export function cell<V>(initial: V): Part<StateCell<V>> {
   const kept = freezeValue(initial);
-  return new Part('cell', {}, (table) => new StateCell<V>(table, thawValue(kept) as V));
+  const part = new Part('cell', {}, (table) => new StateCell<V>(table, thawValue(kept) as V));
+  part.initial = kept;
+  return part;
 }

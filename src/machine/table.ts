@@ -3,6 +3,7 @@
  * records each change in the journal, and can be frozen. `memory-table.ts` has the implementation in
  * memory, `stored-table.ts` the one on disk.
  */
+import type { QuorateError } from '../base/errors.ts';
 import type { Journal } from './journal.ts';
 import type { Key } from './key.ts';
 import type { Absent, ScanRange } from './key-tree.ts';
@@ -28,6 +29,11 @@ export interface CollectionTable {
   entries(range?: ScanRange): IterableIterator<[Key, unknown]>;
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
+  /**
+   * Reports an invalid option of `range()`. Only the tables of `store.machine()` have it, and support
+   * `prefix`: a group replays its commands, which must keep their effect.
+   */
+  invalidRange?(error: QuorateError): void;
 }
 
 export interface Table extends CollectionTable {

@@ -23,7 +23,7 @@ const codeOf = (recipe: string) =>
 async function load<Api>(code: string): Promise<(store: Store, ...args: unknown[]) => Api> {
   const body = (await runnable(code.slice(0, code.indexOf('\nconst store ='))))
     .replace(/^import (.*) from .*/gm, 'const $1 = library;')
-    .replace('export function start', 'return function start');
+    .replace(/export ((?:async )?function start)/, 'return $1');
   return compileFunction(body, ['library'])(library);
 }
 
@@ -142,6 +142,41 @@ describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
     await app.world.run(record('ada', 80));
     const top = await app.world.run(app.api.then(({ queries }) => queries.top!(10)));
     expect(top).toEqual([loss === 'crash' ? 'ada 90' : 'ada 80']);
+  });
+
+  it('a hold expires', async () => {
+    const app = await deploy<Promise<Opened>>('expiring-entries');
+    const holder = () => app.world.run(app.api.then(({ queries }) => queries.holder!(7)));
+    await app.world.run(app.api.then(({ commands }) => commands.hold!({ seat: 7, user: 'ada' })));
+    await app.world.run(app.flush());
+    await app.lose(loss);
+    expect(await holder()).toBe('ada');
+    await app.world.pass(310_000);
+    expect(await holder()).toBe('nobody');
+  });
+
+  it('the paged index agrees with its orders', async () => {
+    const app = await deploy<Promise<Opened>>('paged-index');
+    const call = (name: string, input: unknown) =>
+      app.world.run(app.api.then((shop) => (shop.commands[name] ?? shop.queries[name]!)(input)));
+    for (const [id, user] of ['ada', 'adam', 'ada'].entries())
+      await call('place', { id: `${id}`, user, product: id });
+    await app.world.run(app.flush());
+    await call('remove', '0');
+    await app.lose(loss);
+    const products = loss === 'crash' ? [2] : [2, 0];
+    expect(await call('page', { user: 'ada', limit: 2 })).toEqual({ products, next: undefined });
+  });
+
+  it('tenants keep their own state while they evict each other', async () => {
+    type Use = (tenant: string, use: (opened: Opened) => unknown) => Promise<unknown>;
+    const app = await deploy<Use>('machine-per-tenant', 1);
+    const forEach = (tenants: string, use: (opened: Opened) => unknown) =>
+      app.world.run(Promise.all([...tenants].map((tenant) => app.api(tenant, use))));
+    await forEach('aba', ({ commands }) => commands.credit!('ada'));
+    await app.world.run(app.flush());
+    await app.lose(loss);
+    expect(await forEach('abc', ({ queries }) => queries.cents!('ada'))).toEqual([200, 100, 0]);
   });
 
   it('a balance survives a change of its shape, with a repeated backfill', async () => {

@@ -7,6 +7,8 @@ import { placeAt } from './key-layout.ts';
 
 const generatedId = /^\d{15}-[0-9a-z.]{1,80}$/;
 
+export const isGeneratedId = (id: string): boolean => generatedId.test(id);
+
 export function newIncarnation(pushedMs: number, sequence: number): string {
   return placeAt(pushedMs, sequence.toString(36));
 }

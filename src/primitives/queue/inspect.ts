@@ -23,6 +23,8 @@ export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'
   readonly oldestAgeMs: number;
   /** How many items wait for newer code. Absent if none do. */
   readonly awaitingCode?: number;
+  /** The size of the retained completed items. Absent before release 0.8. */
+  readonly completedBytes?: number;
 }
 
 /** An item with the index of its attached payload. */
@@ -58,7 +60,15 @@ export const queueStats = rule({
     const awaitingCode = lanes.reduce((sum, { count }) => sum + count, deferred);
     const [oldest] = layout.entries('waiting', 1);
     const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
-    return { counts, totals, settings, oldestAgeMs, ...(awaitingCode > 0 && { awaitingCode }) };
+    const completedBytes = layout.state.retainedBytes.completed;
+    return {
+      counts,
+      totals,
+      settings,
+      oldestAgeMs,
+      completedBytes,
+      ...(awaitingCode > 0 && { awaitingCode }),
+    };
   },
 });
 

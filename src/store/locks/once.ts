@@ -16,6 +16,7 @@ import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode, withOutcome } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
+import { runningWork } from '../runtime/running-work.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
@@ -132,7 +133,7 @@ async function attempt(
     fencingToken: held.fencingToken,
     writes: buffer.root(),
   };
-  const value = await lockScopes.run(() => work(run));
+  const value = await lockScopes.run(() => runningWork.run(() => work(run)));
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {

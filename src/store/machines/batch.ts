@@ -9,7 +9,8 @@ import { tooLarge } from '../../primitives/native/protocol.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Copy, Entry, Field } from './copy.ts';
-import { headKey } from './layout.ts';
+import type { Kept } from './kept-results.ts';
+import { ReadSet } from './read-set.ts';
 
 export interface Change {
   readonly field: Field;
@@ -21,24 +22,29 @@ export interface Change {
   readonly encoded: Uint8Array | undefined;
 }
 
+export interface NewResult extends Kept {
+  /** Set if the caller has chosen the lifetime. */
+  readonly ttlMs?: number | undefined;
+  /** It replaces a stored outcome, whose record must be replaced too. */
+  readonly isRewritten?: boolean;
+  /** Its record must last as long as it does. */
+  readonly isStrict?: boolean;
+}
+
 /** A batch takes no further command once it has this many keys or bytes. */
 const keysTarget = 1_000;
 const bytesTarget = 256 * 2 ** 10;
-/** With more reads than these, the commit depends on the head instead, and so on the whole machine. */
-const readsMax = { keys: 2_000, bytes: 64 * 2 ** 10 };
 
 export class Batch {
   readonly copy: Copy;
   /** The changes of the commands that succeeded, by stored key. */
   readonly changes = new Map<ByteString, Change>();
-  /** The encoded outcomes for idempotency keys, by stored key. */
-  readonly results = new Map<ByteString, Uint8Array>();
+  /** The outcomes for idempotency keys, by stored key. */
+  readonly results = new Map<ByteString, NewResult>();
   /** The `writes` of the commands that succeeded. */
   readonly writes: WriteBuffer[] = [];
   readonly #core: Core;
-  readonly #reads = new Map<ByteString, number>();
-  readonly #headRevision: number;
-  #readBytes = 0;
+  readonly #reads: ReadSet;
   #operations = 0;
   #bytes = 0;
   /** The changes of the command that is running, and their size. */
@@ -48,7 +54,7 @@ export class Batch {
   constructor(core: Core, copy: Copy) {
     this.#core = core;
     this.copy = copy;
-    this.#headRevision = copy.head?.revision ?? 0;
+    this.#reads = new ReadSet(copy);
   }
 
   get hasEffect(): boolean {
@@ -71,7 +77,7 @@ export class Batch {
 
   /** The revisions that must be unchanged at the commit; 0 for a key that must be absent. */
   get reads(): ReadonlyMap<ByteString, number> {
-    return this.#hasTooManyReads ? new Map([[headKey, this.#headRevision]]) : this.#reads;
+    return this.#reads.revisions;
   }
 
   /** By how many bytes the entries grow. */
@@ -85,7 +91,7 @@ export class Batch {
   /** The size of what it writes besides entries. */
   get extraBytes(): number {
     let bytes = 0;
-    for (const outcome of this.results.values()) bytes += outcome.length;
+    for (const { outcome } of this.results.values()) bytes += outcome.length;
     for (const { addedBytes } of this.writes) bytes += addedBytes;
     return bytes;
   }
@@ -93,9 +99,7 @@ export class Batch {
   /** Notes a read. One of the batch's own changes is no condition. */
   read(key: ByteString, revision: number): void {
     const isOwnChange = this.#running.has(key) || this.changes.has(key);
-    if (isOwnChange || this.#hasTooManyReads || this.#reads.has(key)) return;
-    this.#reads.set(key, revision);
-    this.#readBytes += key.length;
+    if (!isOwnChange) this.#reads.read(key, revision);
   }
 
   /** @throws QuorateError `too-many-operations`, `request-too-large` */
@@ -110,10 +114,30 @@ export class Batch {
     this.#runningBytes = bytes;
   }
 
-  keepResult(key: ByteString, outcome: Uint8Array): void {
-    this.results.set(key, outcome);
-    this.#operations++;
-    this.#bytes += key.length + outcome.length;
+  /** An outcome never changes, so only its absence is a condition of the commit. */
+  result(key: ByteString): Kept | undefined {
+    const kept = this.results.get(key) ?? this.copy.results.get(key);
+    if (kept === undefined) this.read(key, 0);
+    return kept;
+  }
+
+  /** The keys of the outcomes that a job or step holds, and possibly others. */
+  *keysHeldBy(work: string): Iterable<ByteString> {
+    yield* this.results.keys();
+    yield* this.copy.results.heldBy(work) ?? [];
+  }
+
+  keepResult(key: ByteString, result: NewResult): void {
+    this.results.set(key, result);
+    // The outcome, and its record.
+    this.#operations += 2;
+    this.#bytes += 2 * key.length + result.outcome.length;
+  }
+
+  /** Changes the holders of an outcome, on the condition that the stored one is unchanged. */
+  rewriteResult(key: ByteString, kept: Kept): void {
+    this.read(key, this.copy.results.get(key)?.revision ?? 0);
+    this.keepResult(key, { ...kept, isRewritten: true });
   }
 
   /** Ends a command that succeeded. */
@@ -140,10 +164,6 @@ export class Batch {
   undo(): void {
     this.undoCommand();
     for (const { field, key, before } of this.changes.values()) field.replace(key, before);
-  }
-
-  get #hasTooManyReads(): boolean {
-    return this.#reads.size > readsMax.keys || this.#readBytes > readsMax.bytes;
   }
 
   #endCommand(): void {

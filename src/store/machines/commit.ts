@@ -6,6 +6,7 @@
  */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { latin1Bytes } from '../../base/latin1.ts';
+import { encodeValue } from '../../machine/value-writer.ts';
 import { randomId } from '../../ports/random.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { FenceArgs } from '../../primitives/fence.ts';
@@ -15,17 +16,20 @@ import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Batch } from './batch.ts';
 import type { Copy } from './copy.ts';
+import type { CallRecord } from './kept-results.ts';
 import {
   commitFolder,
   encodeHead,
+  folders,
   generationPrefix,
   headKey,
   historyCondition,
   newGeneration,
 } from './layout.ts';
 
-/** How long the outcome for an idempotency key is kept. */
+/** How long the outcome for an idempotency key is kept, and for how long at most while work holds it. */
 const resultTtlMs = 600_000;
+const heldTtlMs = 30 * 86_400_000;
 /** A copy that is more commits behind than this has to catch up before it can commit. */
 const commitsKept = 1_024;
 /** Only one commit in this many deletes old ones, because concurrent writers pick the same. */
@@ -50,10 +54,13 @@ export class Commit {
   readonly #dataPrefix: ByteString;
   readonly #batch: Batch;
   readonly #growth: number;
+  readonly #finishesWork: boolean;
   /** The commit that the batch ran on. Without one, the machine must still be empty. */
   readonly #base: { readonly key: ByteString; readonly revision: number };
 
-  constructor(core: Core, prefix: ByteString, batch: Batch) {
+  /** @param finishesWork all of its calls may use the margin */
+  constructor(core: Core, prefix: ByteString, batch: Batch, finishesWork: boolean) {
+    this.#finishesWork = finishesWork;
     this.#core = core;
     this.#prefix = prefix;
     this.#batch = batch;
@@ -72,10 +79,10 @@ export class Commit {
     return changes.has(key) || this.#stamps.has(key) || results.has(key);
   }
 
-  /** Even a deletion rewrites the head, so a commit that shrinks the state may exceed the quota. */
+  /** Even a deletion rewrites the head, so a commit that shrinks the state may exceed the quota too. */
   get margin(): Margin | undefined {
     const shrinks = this.#growth < 0 && this.#growth + this.#batch.extraBytes < marginExtraBytes;
-    if (!shrinks) return undefined;
+    if (!shrinks && !this.#finishesWork) return undefined;
     const { key, revision: token } = this.#base;
     return { completion: true, holding: { key, token } };
   }
@@ -85,16 +92,15 @@ export class Commit {
    * @throws QuorateError `too-many-operations`, `request-too-large`, or a format's rejection
    */
   encode(buffer: WriteBuffer): EncodedWrites | Promise<EncodedWrites> {
-    const { copy, changes, results, writes, hasEffect } = this.#batch;
+    const { copy, changes, writes, hasEffect } = this.#batch;
     const { random } = this.#core.client.backend;
     const [prefix, data] = [this.#prefix, this.#dataPrefix];
     if (!hasEffect) return buffer.encode();
     for (const own of writes) buffer.absorb(own);
     for (const [key, { encoded }] of changes) buffer.setEncoded(data + key, encoded);
-    for (const [key, outcome] of results) buffer.setEncoded(data + key, outcome, resultTtlMs);
     for (const [key, kind] of this.#stamps) buffer.setEncoded(data + key, latin1Bytes(kind));
     const id = randomId(random);
-    buffer.setEncoded(prefix + commitFolder + id, empty);
+    buffer.setEncoded(prefix + commitFolder + id, this.#encodeResults(buffer, id));
     buffer.setEncoded(
       prefix + headKey,
       encodeHead({ id, generation: this.#generation, bytes: copy.bytes + this.#growth }),
@@ -124,6 +130,31 @@ export class Commit {
       if (isBaseGone) return { isApplied: false, revision: Number.POSITIVE_INFINITY };
       throw error;
     }
+  }
+
+  /**
+   * Most outcomes share a record, because a key with a lifetime is a large part of a command's cost. Where
+   * it only serves a warning, the commit's own key holds it, and a copy that loads much later misses it.
+   * @returns the value of that key
+   */
+  #encodeResults(buffer: WriteBuffer, commitId: string): Uint8Array {
+    const data = this.#dataPrefix;
+    const setRecord = (name: ByteString, record: CallRecord, ttlMs: number): void =>
+      buffer.setEncoded(data + folders.call + name, encodeValue(record), ttlMs);
+    const shared: number[] = [];
+    let isStrict = false;
+    for (const [key, result] of this.#batch.results) {
+      const { outcome, digests, holders, isRewritten } = result;
+      isStrict ||= result.isStrict === true;
+      const ttlMs = result.ttlMs ?? (holders?.length ? heldTtlMs : resultTtlMs);
+      buffer.setEncoded(data + key, encodeValue(outcome), ttlMs);
+      if (holders?.length === 0 && !isRewritten) shared.push(...digests);
+      else setRecord(key, holders === undefined ? [digests] : [digests, holders], ttlMs);
+    }
+    if (shared.length === 0) return empty;
+    if (!isStrict) return encodeValue([shared, []]);
+    setRecord(commitId, [shared, []], resultTtlMs);
+    return empty;
   }
 }
 

@@ -13,18 +13,18 @@ import type { Core } from '../runtime/core.ts';
 import { Deadline } from '../runtime/deadline.ts';
 import { mayBeApplied } from '../runtime/failures.ts';
 import { Batch } from './batch.ts';
-import type { CommandCall } from './command-call.ts';
 import { Commit } from './commit.ts';
 import type { FollowedCopy } from './followed-copy.ts';
 import type { Follower } from './follower.ts';
 import { isSameHead } from './layout.ts';
+import type { MachineCall } from './machine-call.ts';
 import { Turns } from './turns.ts';
 
 /** One run of the oldest calls. */
 interface Attempt {
   readonly followed: FollowedCopy;
   readonly batch: Batch;
-  readonly calls: readonly CommandCall[];
+  readonly calls: readonly MachineCall[];
   readonly startedMs: number;
 }
 
@@ -41,7 +41,7 @@ export class Committer {
   readonly #turns: Turns;
   readonly #queue = new CallQueue();
   /** The calls that have left the queue, oldest first. */
-  #started: CommandCall[] = [];
+  #started: MachineCall[] = [];
   #callCount = 0;
   /** The copy is newer than the calls up to this number. */
   #freshUpTo = 0;
@@ -55,7 +55,7 @@ export class Committer {
     this.#turns = new Turns(core, follower);
   }
 
-  add(call: CommandCall): void {
+  add(call: MachineCall): void {
     call.number = ++this.#callCount;
     this.#queue.push(call);
     if (!this.#isRunning) void this.#run();
@@ -78,11 +78,11 @@ export class Committer {
     this.#isRunning = false;
   }
 
-  #callAt(index: number): CommandCall | undefined {
+  #callAt(index: number): MachineCall | undefined {
     const next = this.#queue.first;
     if (index === this.#started.length && next !== undefined) {
       this.#queue.shift();
-      this.#started.push(next as CommandCall);
+      this.#started.push(next as MachineCall);
     }
     return this.#started[index];
   }
@@ -92,10 +92,12 @@ export class Committer {
     const { clock } = this.#core;
     const startedMs = clock.monotonicMs();
     const batch = new Batch(this.#core, followed.copy);
-    const calls: CommandCall[] = [];
+    const calls: MachineCall[] = [];
+    let state: MachineCall['state'];
     try {
       for (let call = this.#callAt(0); call !== undefined; call = this.#callAt(calls.length)) {
-        if (calls.length > 0 && !mayShareCommit(calls[0]!, call)) break;
+        state ??= call.state;
+        if (calls.length > 0 && !mayShareCommit(calls[0]!.holding, state, call)) break;
         calls.push(call);
         call.runIn(this.#core, batch);
         const isSliceOver = clock.monotonicMs() - startedMs >= sliceUs / 1000;
@@ -112,7 +114,7 @@ export class Committer {
     const { batch, calls } = attempt;
     const wanted = whileAnyWaits(this.#core, calls);
     try {
-      const needsCommit = batch.hasEffect || calls[0]!.init.holding !== undefined;
+      const needsCommit = batch.hasEffect || calls[0]!.holding !== undefined;
       if (needsCommit) await this.#commit(attempt, wanted);
       else await this.#finishReads(calls, wanted);
       if (calls[0]!.settled) this.#callsMax = Math.min(2 * this.#callsMax, callsMax);
@@ -123,7 +125,7 @@ export class Committer {
     }
   }
 
-  async #finishReads(calls: readonly CommandCall[], wanted: Deadline): Promise<void> {
+  async #finishReads(calls: readonly MachineCall[], wanted: Deadline): Promise<void> {
     this.#turns.leave();
     for (const call of calls) if (call.number <= this.#freshUpTo) call.finish();
     if (calls.at(-1)!.number > this.#freshUpTo) await this.#catchUp(wanted);
@@ -138,7 +140,9 @@ export class Committer {
   async #commit(attempt: Attempt, wanted: Deadline): Promise<void> {
     const { followed, batch, calls } = attempt;
     const { head } = batch.copy;
-    const commit = new Commit(this.#core, this.#follower.prefix, batch);
+    // A full store rejects a mixed batch, which is then halved.
+    const finishesWork = calls.every(({ mayUseMargin }) => mayUseMargin);
+    const commit = new Commit(this.#core, this.#follower.prefix, batch, finishesWork);
     const turn = this.#turns.wait(batch, commit);
     if (turn !== undefined) return turn;
     const buffer = new WriteBuffer(this.#core);
@@ -147,11 +151,7 @@ export class Committer {
     // A caller that has been told that its command was not applied must not have it sent.
     if (calls.some(({ settled }) => settled)) return;
     for (const call of calls) call.maybeApplied = true;
-    const { isApplied, revision } = await commit.send(
-      encoded,
-      calls[0]!.init.holding,
-      wanted.signal,
-    );
+    const { isApplied, revision } = await commit.send(encoded, calls[0]!.holding, wanted.signal);
     const attemptMs = this.#core.clock.monotonicMs() - attempt.startedMs;
     if (isApplied) {
       this.#turns.won(attemptMs, nextTicket);
@@ -175,7 +175,7 @@ export class Committer {
     for (const call of calls) call.finish();
   }
 
-  #fail(calls: readonly CommandCall[], error: unknown): void {
+  #fail(calls: readonly MachineCall[], error: unknown): void {
     const maybeApplied = mayBeApplied(error);
     for (const call of calls) call.maybeApplied = maybeApplied;
     if (calls.every(({ settled }) => settled)) return;
@@ -185,14 +185,17 @@ export class Committer {
 }
 
 /** A commit has one fence, and one kind for each field. */
-function mayShareCommit({ init: first }: CommandCall, { init: other }: CommandCall): boolean {
-  const hasSameFence =
-    first.holding?.key === other.holding?.key && first.holding?.token === other.holding?.token;
-  return hasSameFence && first.state === other.state;
+function mayShareCommit(
+  fence: MachineCall['holding'],
+  state: MachineCall['state'],
+  call: MachineCall,
+): boolean {
+  const hasSameFence = fence?.key === call.holding?.key && fence?.token === call.holding?.token;
+  return hasSameFence && (call.state ?? state) === state;
 }
 
 /** A deadline that passes once every call has ended, each by its own timeout or signal. */
-function whileAnyWaits({ client }: Core, calls: readonly CommandCall[]): Deadline {
+function whileAnyWaits({ client }: Core, calls: readonly MachineCall[]): Deadline {
   const deadline = new Deadline(client);
   let waiting = calls.filter(({ settled }) => !settled).length;
   const onSettled = (): void => {

@@ -10,7 +10,8 @@ import { absent, keyTree } from '../../machine/key-tree.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { entryHeapBytes, resultHeapBytes } from './heap-size.ts';
+import { entryHeapBytes } from './heap-size.ts';
+import { KeptResults } from './kept-results.ts';
 import {
   commitFolder,
   dataFolder,
@@ -78,18 +79,28 @@ export class Copy {
   /** The revisions of the recent commits by id, oldest first. */
   commits = new Map<string, number>();
   readonly tickets = new Map<string, Ticket>();
-  readonly results = new Map<ByteString, Entry>();
+  readonly results = new KeptResults();
   /** The number of entries, and their stored size. */
   size = 0;
   bytes = 0;
-  /** An estimate, which includes the results. */
-  heapBytes = 0;
+  /** Called with each key of the generation that the watch changes. */
+  onChange: ((key: ByteString) => void) | undefined;
+  #entryHeapBytes = 0;
   readonly #prefixLength: number;
   #generation: string | undefined;
   readonly #fields = new Map<ByteString, Field>();
 
   constructor(prefix: ByteString) {
     this.#prefixLength = prefix.length;
+  }
+
+  /** An estimate. */
+  get heapBytes(): number {
+    return this.#entryHeapBytes + this.results.heapBytes;
+  }
+
+  get fields(): Iterable<Field> {
+    return this.#fields.values();
   }
 
   field(name: ByteString): Field {
@@ -122,24 +133,27 @@ export class Copy {
   #takeControl(kv: KeyValue, exists: boolean): void {
     const key = latin1(kv.key, this.#prefixLength);
     if (key === headKey) this.head = exists ? decodeHead(kv.value, kv.modRevision) : undefined;
-    else if (key.startsWith(commitFolder))
-      setOrDelete(
-        this.commits,
-        key.slice(commitFolder.length),
-        exists ? kv.modRevision : undefined,
-      );
+    else if (key.startsWith(commitFolder)) this.#takeCommit(key, exists ? kv : undefined);
     else if (key.startsWith(ticketFolder))
       setOrDelete(this.tickets, key.slice(ticketFolder.length), exists ? ticketOf(kv) : undefined);
+  }
+
+  #takeCommit(key: ByteString, kv: KeyValue | undefined): void {
+    setOrDelete(this.commits, key.slice(commitFolder.length), kv?.modRevision);
+    if (kv === undefined) this.results.take(key, undefined);
+    else if (kv.value.length > 0) this.results.take(key, entryOf(kv, this.#prefixLength));
   }
 
   #takeData(kv: KeyValue, folderAt: number, exists: boolean): void {
     const { key, modRevision: revision } = kv;
     const nameAt = key.indexOf(slash, folderAt) + 1;
+    this.onChange?.(latin1(key, folderAt));
     switch (latin1(key, folderAt, nameAt)) {
       case folders.entry:
         return this.#takeEntry(key, nameAt, exists ? entryOf(kv, folderAt) : undefined);
       case folders.result:
-        return this.#takeResult(latin1(key, folderAt), exists ? entryOf(kv, folderAt) : undefined);
+      case folders.call:
+        return this.results.take(latin1(key, folderAt), exists ? entryOf(kv, folderAt) : undefined);
       case folders.stamp:
         this.field(latin1(key, nameAt)).stamp = exists
           ? { kind: latin1(kv.value), revision }
@@ -151,14 +165,9 @@ export class Copy {
     const keyAt = stored.indexOf(slash, fieldAt) + 1;
     const key = keyFromBytes(stored, keyAt);
     const before = this.field(latin1(stored, fieldAt, keyAt - 1)).replace(key, entry);
-    this.heapBytes += entryHeapBytes(key, entry) - entryHeapBytes(key, before);
+    this.#entryHeapBytes += entryHeapBytes(key, entry) - entryHeapBytes(key, before);
     this.size += Number(entry !== undefined) - Number(before !== undefined);
     this.bytes += (entry?.bytes ?? 0) - (before?.bytes ?? 0);
-  }
-
-  #takeResult(key: ByteString, entry: Entry | undefined): void {
-    this.heapBytes += resultHeapBytes(entry) - resultHeapBytes(this.results.get(key));
-    setOrDelete(this.results, key, entry);
   }
 }
 

@@ -23,6 +23,7 @@ import type { StoreCommandContext } from './context.ts';
  * import { machine, map } from 'quorate/store';
  *
  * export const visits = machine({
+ *   strict: true,
  *   state: { lastSeen: map<string, Date>() },
  *   commands: { visit: ({ lastSeen }, user: string, { time }) => void lastSeen.set(user, time) },
  *   queries: { lastSeen: ({ lastSeen }, user: string) => lastSeen.get(user) },
@@ -37,14 +38,20 @@ export function machine<
 >(
   init: Pick<
     MachineInit<Shape, Commands, Queries, Schemas>,
-    'state' | 'inputs' | 'commands' | 'queries'
+    'state' | 'inputs' | 'commands' | 'queries' | 'strict' | 'retired'
   >,
 ): MachineDefinition<Shape, Commands, Queries, Schemas> {
   return new MachineDefinition(init);
 }
 
+/** What a store needs of a definition. */
+export interface StoreDefinition extends DefinitionFacts {
+  readonly isStrict: boolean;
+  readonly retired: readonly string[];
+}
+
 /** @throws QuorateError `invalid-config` */
-export function checkDefinition(definition: unknown): asserts definition is DefinitionFacts {
+export function checkDefinition(definition: unknown): asserts definition is StoreDefinition {
   if (!(definition instanceof MachineDefinition))
     throw wrongValue('the definition', definition, 'the result of machine()');
   for (const option of ['from', 'migrate'] as const) {

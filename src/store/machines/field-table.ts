@@ -1,4 +1,4 @@
-/** The table under a collection: a field of the copy, with every access noted in the running batch. */
+/** The table under a collection: a field of the copy, with every access noted in the running scope. */
 import { equalBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { freezeValue, peekValue, thawValue } from '../../machine/frozen-value.ts';
@@ -13,17 +13,7 @@ import { hasCode } from '../runtime/failures.ts';
 import type { Batch } from './batch.ts';
 import { type Copy, type Entry, type Field, Undecodable } from './copy.ts';
 import { entryKey } from './layout.ts';
-
-/** One run of a command or query. */
-export interface Scope {
-  readonly copy: Copy;
-  /** Undefined in a query. */
-  readonly batch: Batch | undefined;
-  /** Set if the state could not be read, or a rule was broken. The call then fails, even if its handler catches the error. */
-  fault: QuorateError | undefined;
-  /** One check for each copy that a command has read. It throws if a change to that would be lost. */
-  checks?: (() => void)[];
-}
+import { fault, type Scope, slip } from './scope.ts';
 
 /** Bounds the cost of a scan. A loop that forgets `set()` shows in its first entries. */
 const checksMax = 1_000;
@@ -64,7 +54,9 @@ export class FieldTable implements CollectionTable {
       throw new QuorateError('over-quota', text, { details: { part: name } });
     }
     const frozen = freezeValue(value);
-    this.#change(key, { value: frozen, encoded: encodeValue(peekValue(frozen)) });
+    const encoded = encodeValue(peekValue(frozen));
+    this.#change(key, { value: frozen, encoded });
+    if (typeof value === 'object' && value !== null) this.#watchSet(key, value, encoded);
   }
 
   delete(key: Key): boolean {
@@ -92,6 +84,11 @@ export class FieldTable implements CollectionTable {
     const { entries } = this.#scanned();
     const found = reverse ? entries.last() : entries.first();
     return found && [thawKey(found[0]), this.#valueOf(...found)];
+  }
+
+  invalidRange({ code, message, details }: QuorateError): void {
+    const text = `range() of the state field ${this.#init.name} has an invalid option: ${message}`;
+    slip(this.#init.scope(), new QuorateError(code, text, { details }));
   }
 
   /** @throws QuorateError `read-only` */
@@ -128,7 +125,7 @@ export class FieldTable implements CollectionTable {
   #scanned(): Field {
     const scope = this.#init.scope();
     const field = this.#field(scope);
-    scope.batch?.read(field.stampKey, field.stamp?.revision ?? 0);
+    scope.reads?.read(field.stampKey, field.stamp?.revision ?? 0);
     return field;
   }
 
@@ -136,7 +133,7 @@ export class FieldTable implements CollectionTable {
     const scope = this.#init.scope();
     const entry = this.#field(scope).get(key);
     try {
-      scope.batch?.read(entryKey(this.#wireName, key), entry?.revision ?? 0);
+      scope.reads?.read(entryKey(this.#wireName, key), entry?.revision ?? 0);
     } catch (error) {
       // A key that cannot be stored is always absent.
       if (!hasCode(error, 'unsupported-value') && !hasCode(error, 'value-too-large')) throw error;
@@ -168,6 +165,22 @@ export class FieldTable implements CollectionTable {
     return thawed;
   }
 
+  /** `set()` stores a copy, so a later change to the object is dropped, unless that is set again. */
+  #watchSet(given: Key, value: object, encoded: Uint8Array): void {
+    const scope = this.#init.scope();
+    const { setChecks, slips } = scope;
+    if (setChecks === undefined) return;
+    const isLeftOut = !slips.isStrict && setChecks.size >= checksMax && !setChecks.has(value);
+    if (isLeftOut) return;
+    const [field, key] = [this.fieldIn(scope.copy), freezeKey(given)];
+    const entry = field.get(key);
+    setChecks.set(value, () => {
+      if (field.get(key) !== entry || encodesAs(value, encoded)) return;
+      const text = `a command changed a value after storing it in ${this.#init.name}, so the change is dropped: call set() after the last change`;
+      slip(scope, new QuorateError('read-only', text));
+    });
+  }
+
   /** A value that cannot be frozen, such as one with a `Date`, is read as a copy. */
   #watchCopy(key: Key, entry: Entry, copy: unknown): void {
     const scope = this.#init.scope();
@@ -183,7 +196,11 @@ export class FieldTable implements CollectionTable {
   }
 }
 
-function fault(scope: Scope, error: QuorateError): QuorateError {
-  scope.fault = error;
-  return error;
+function encodesAs(value: unknown, encoded: Uint8Array): boolean {
+  try {
+    return equalBytes(encodeValue(value), encoded);
+  } catch {
+    // It could be encoded before, so it has changed.
+    return false;
+  }
 }

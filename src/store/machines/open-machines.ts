@@ -1,32 +1,51 @@
 /** The machines that a store has open. Handles of one name share a copy and a line of commands. */
+
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import type { Core } from '../runtime/core.ts';
+import { isRejection } from '../runtime/failures.ts';
+import { type KeyKeeper, runningWork } from '../runtime/running-work.ts';
+import type { ChangeListener } from './change-listener.ts';
 import { Committer } from './committer.ts';
 import type { Copy } from './copy.ts';
 import { removeDeletedData } from './deletion.ts';
 import { Follower } from './follower.ts';
+import { releaseKeys } from './key-release.ts';
+import { LiveQueries } from './live/live-queries.ts';
+import { LiveTasks } from './live/live-tasks.ts';
 import { MemoryWarning } from './memory-warning.ts';
 
-export class OpenMachine {
+/** How long closing the store waits for keys to be shortened. Otherwise they only last longer. */
+const releaseGraceMs = 1_000;
+
+export class OpenMachine implements KeyKeeper {
   readonly name: string;
   readonly follower: Follower;
   readonly committer: Committer;
-  readonly listeners = new Set<() => unknown>();
+  readonly live: LiveQueries;
+  readonly listeners = new Set<ChangeListener>();
   handles = 0;
   /** The estimated memory of its newest copy. */
   memoryBytes = 0;
   readonly #core: Core;
   #isNotifying = false;
 
-  constructor(core: Core, name: string, onResize: () => void) {
+  constructor(core: Core, name: string, tasks: LiveTasks, onResize: () => void) {
     this.#core = core;
     this.name = name;
     const resized = (copy: Copy): void => {
       this.memoryBytes = copy.heapBytes;
       onResize();
     };
-    this.follower = new Follower(core, name, { resized, changed: () => this.#notifySoon() });
+    const changed = (): void => {
+      this.live.changed();
+      this.#notifySoon();
+    };
+    this.follower = new Follower(core, name, { resized, changed });
+    this.live = new LiveQueries(tasks, this.follower);
     this.committer = new Committer(core, this.follower);
     const { prefix, closed } = this.follower;
+    runningWork.machineOpened();
+    whenFired([closed], () => runningWork.machineClosed());
     // Finishes a deletion whose process has crashed.
     removeDeletedData(core, prefix, { signal: closed }).catch((err: unknown) => {
       if (closed.aborted) return;
@@ -36,25 +55,32 @@ export class OpenMachine {
     });
   }
 
+  /** Opens the machine again if the work has closed it. */
+  releaseKeys(work: string): void {
+    const core = this.#core;
+    if (core.client.closed.aborted) return;
+    const machines = openMachinesOf(core);
+    const open = machines.acquire(this.name);
+    const action = 'shorten the idempotency keys of finished work';
+    const task = { action, fields: { machine: this.name }, isFinal: isRejection };
+    const ended = new CancelController();
+    void core.tasks.run(() => core.client.rest(releaseGraceMs, ended));
+    core.client
+      .supervise(task, () => releaseKeys(core, open.committer, work))
+      .catch((err: unknown) => core.logger.info({ err, ...task.fields }, `could not ${action}`))
+      .finally(() => {
+        machines.release(open);
+        ended.fire(undefined);
+      });
+  }
+
   #notifySoon(): void {
     if (this.#isNotifying || this.listeners.size === 0) return;
     this.#isNotifying = true;
     this.#core.clock.endOfTurn(() => {
       this.#isNotifying = false;
-      for (const listener of [...this.listeners])
-        if (this.listeners.has(listener)) void this.#notify(listener);
+      for (const listener of [...this.listeners]) listener.notify();
     });
-  }
-
-  async #notify(listener: () => unknown): Promise<void> {
-    try {
-      if (!this.follower.closed.aborted) await listener();
-    } catch (err) {
-      this.#core.logger.error(
-        { err, machine: this.name },
-        "a machine's change listener threw an error",
-      );
-    }
   }
 }
 
@@ -69,16 +95,23 @@ export class OpenMachines {
   readonly byName = new Map<string, OpenMachine>();
   readonly #core: Core;
   readonly #warning: MemoryWarning;
+  readonly #tasks: LiveTasks;
 
   constructor(core: Core) {
     this.#core = core;
     this.#warning = new MemoryWarning(core.logger);
+    this.#tasks = new LiveTasks(core.clock);
+    core.work.keepersOf = (work) =>
+      [...this.byName.values()].filter(({ follower }) =>
+        follower.latest?.copy.results.heldBy(work),
+      );
   }
 
   /** Every call must be followed by one of {@link OpenMachines.release}. */
   acquire(name: string): OpenMachine {
     const open =
-      this.byName.get(name) ?? new OpenMachine(this.#core, name, () => this.#check(name));
+      this.byName.get(name) ??
+      new OpenMachine(this.#core, name, this.#tasks, () => this.#check(name));
     this.byName.set(name, open);
     open.handles++;
     return open;

@@ -10,7 +10,8 @@ import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
 import { strictCollection, strictState } from './assignments.ts';
 import type { Copy } from './copy.ts';
-import { FieldTable, type Scope } from './field-table.ts';
+import { FieldTable } from './field-table.ts';
+import type { Scope } from './scope.ts';
 
 /** A cell, or a plain value, which is stored like one. */
 interface Single {
@@ -24,7 +25,11 @@ interface Draft {
   value: unknown;
 }
 
+let states = 0;
+
 export class State {
+  /** Tells it from the states of other definitions. */
+  readonly id = ++states;
   /** What handlers get. */
   readonly fields: Record<string, unknown>;
   readonly #tables: FieldTable[] = [];
@@ -65,8 +70,9 @@ export class State {
     try {
       const result = handler();
       if (scope.fault !== undefined) throw scope.fault;
-      if (isThenable(result)) throw notSynchronous(result);
+      if (isThenable(result)) throw notSynchronous(result, scope.slips.isStrict);
       for (const check of scope.checks ?? []) check();
+      if (scope.setChecks !== undefined) for (const check of scope.setChecks.values()) check();
       for (const [{ cell }, { before, value }] of this.#drafts)
         if (!equalBytes(before, encodeValue(value))) cell.value = value;
       return ownValue(result);
@@ -123,9 +129,9 @@ export class State {
   };
 }
 
-function notSynchronous(result: PromiseLike<unknown>): Refusal {
+function notSynchronous(result: PromiseLike<unknown>, isStrict: boolean): Error {
   // The caller gets the error below. The promise would only fail for using the state too late.
   result.then(undefined, () => {});
   const text = 'commands and queries must be synchronous: await before the call, or push a job';
-  return new Refusal('command-failed', text);
+  return isStrict ? new TypeError(text) : new Refusal('command-failed', text);
 }

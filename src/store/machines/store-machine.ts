@@ -1,18 +1,19 @@
 /** The handle that `store.machine()` returns. */
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { latin1 } from '../../base/latin1.ts';
 import { callsFor } from '../../machine/call-wire.ts';
-import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
+import type { CommandCalls, InputOf, OutputOf, QueryCalls } from '../../machine/calls.ts';
 import type { MachineDefinition } from '../../machine/definition.ts';
 import type { DefinedCommand, DefinitionFacts, StateShape } from '../../machine/shape.ts';
 import { checked } from '../../machine/standard-schema.ts';
+import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
 import { Lane } from '../../ports/scheduler.ts';
-import type { ByteString } from '../../primitives/byte-string.ts';
-import { wireName } from '../key-layout.ts';
 import { FieldReceiver } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { aborted, Deadline, type Limits, storeClosed } from '../runtime/deadline.ts';
+import { Deadline, type Limits } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
 import {
   type CallOptions,
@@ -23,20 +24,35 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { callContexts } from '../workflows/call-context.ts';
+import { noteCaller } from './caller.ts';
+import { ChangeListener } from './change-listener.ts';
 import { CommandCall, type CommandInit } from './command-call.ts';
-import { checkDefinition } from './define.ts';
+import type { Copy } from './copy.ts';
+import { checkDefinition, type StoreDefinition } from './define.ts';
 import { currentHead } from './head.ts';
-import { folders, prefixOf } from './layout.ts';
+import { IdempotencyKey } from './idempotency.ts';
+import { prefixOf } from './layout.ts';
+import { viewOf } from './live/viewer.ts';
 import { type OpenMachine, openMachinesOf } from './open-machines.ts';
+import { runInLane } from './query-lane.ts';
+import type { ReadSet } from './read-set.ts';
+import { shapeChanges } from './shape-changes.ts';
+import { Slips } from './slips.ts';
 import { State } from './state.ts';
 
 /** Options of a command of `store.machine()`. */
 export interface StoreCommandOptions extends WriteOptions {
   /**
-   * For ten minutes, further calls of this command with the same key, on any instance, get the first one's
-   * result or `Refusal`, and change nothing. At most 1,024 bytes. Default: none.
+   * Further calls of this command with the same key, on any instance, change nothing. They get the first
+   * one's result, or a `Refusal` with its code, message and details. At most 1,024 bytes. Default: none.
    */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * How long the first call's key lasts, rounded up to whole seconds. Default: ten minutes. If the command
+   * succeeds and the key contains the `id` of the running job or step, they count from that work's
+   * success, and the key lasts 30 days without one.
+   */
+  readonly idempotencyTtlMs?: number | undefined;
 }
 
 /** Options of a query of `store.machine()`. */
@@ -48,9 +64,26 @@ export interface StoreQueryOptions extends CallOptions {
   readonly consistency?: 'linearizable' | 'local' | undefined;
 }
 
+/** Options of a live query. */
+export interface LiveOptions {
+  /** Ends the iteration, without an error. Default: none. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** One method for each query. The input is optional if its type accepts undefined. */
+export type LiveCalls<Queries> = {
+  readonly [Name in keyof Queries]: (
+    ...args: undefined extends InputOf<Queries[Name]>
+      ? [input?: InputOf<Queries[Name]>, options?: LiveOptions]
+      : [input: InputOf<Queries[Name]>, options?: LiveOptions]
+  ) => AsyncIterableIterator<OutputOf<Queries[Name]>>;
+};
+
+const liveOptionNames: NamesOf<LiveOptions> = { signal: 'signal' };
 const commandOptionNames: NamesOf<StoreCommandOptions> = {
   ...writeOptionNames,
   idempotencyKey: true,
+  idempotencyTtlMs: 'number',
 };
 const queryOptionNames: NamesOf<StoreQueryOptions> = {
   ...callOptionNames,
@@ -60,6 +93,8 @@ const queryOptionNames: NamesOf<StoreQueryOptions> = {
 interface Command extends Pick<DefinedCommand, 'name' | 'schema'> {
   readonly run: (state: unknown, input: unknown, context: never) => unknown;
 }
+
+type Query = (state: unknown, input: unknown) => unknown;
 
 const noInput = encodeValue(undefined);
 /** Shared by the handles of a definition, so that their commands can share a commit. */
@@ -71,7 +106,8 @@ export class StoreMachine<
 > {
   /**
    * One method for each command. Calls apply in the order in which they are made.
-   * @throws Refusal if the command throws. QuorateError `invalid-input`, `lock-lost`, `no-space`,
+   * @throws Refusal if the command throws; in a strict machine, what it throws. QuorateError
+   *   `invalid-input`, `lock-lost`, `no-space`,
    *   `too-many-operations`, `request-too-large`, `wrong-machine`, `timeout`, `aborted`, `closing`
    */
   readonly commands: CommandCalls<Definition, StoreCommandOptions>;
@@ -80,20 +116,29 @@ export class StoreMachine<
    * @throws what the query throws. QuorateError `wrong-machine`, `timeout`, `aborted`, `closing`
    */
   readonly queries: QueryCalls<Definition, StoreQueryOptions>;
+  /**
+   * One method for each query. It yields the result on the local copy, and again whenever that changes. A slow
+   * consumer gets only the latest. Results are frozen, because their viewers share them.
+   * @throws what the query throws. QuorateError `unsupported-value`, `wrong-machine`
+   */
+  readonly live: LiveCalls<Definition['types']['queries']>;
   readonly #core: Core;
   readonly #open: OpenMachine;
   readonly #state: State;
   readonly #queryLane: Lane;
-  readonly #listeners = new Set<() => unknown>();
+  readonly #slips: Slips;
+  /** Fires when this handle or its store closes. */
+  readonly #closed = new CancelController();
   #pendingCalls = 0;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
 
-  private constructor(core: Core, name: string, definition: DefinitionFacts) {
+  private constructor(core: Core, name: string, definition: StoreDefinition) {
     const { commands, queries } = definition;
     this.#core = core;
     this.#state = states.get(definition) ?? new State(definition.state);
     states.set(definition, this.#state);
+    this.#slips = new Slips(core, name, definition);
     this.#queryLane = new Lane(core.clock);
     this.commands = callsFor(commands.keys(), (command, input, options = noOptions) =>
       this.#whileOpen(() =>
@@ -105,7 +150,11 @@ export class StoreMachine<
     this.queries = callsFor(queries.keys(), (query, input, options = noOptions) =>
       this.#whileOpen(() => this.#query(queries.get(query)!, input, options as StoreQueryOptions)),
     ) as this['queries'];
+    this.live = callsFor(queries.keys(), (query, input, options = noOptions) =>
+      this.#live(query, queries.get(query)!, input, options as LiveOptions),
+    ) as this['live'];
     this.#open = openMachinesOf(core).acquire(name);
+    whenFired([this.#open.follower.closed, this.#closed], () => this.#closed.fire(undefined));
   }
 
   /** @internal */
@@ -128,7 +177,7 @@ export class StoreMachine<
       // The load retries every error, so let this read report a missing permission.
       await currentHead(core, prefix, limitsOf(deadline));
       handle = new StoreMachine(core, name, definition);
-      await handle.#prepare(deadline);
+      await handle.#prepare(definition, deadline);
       return handle;
     } catch (error) {
       await handle?.close();
@@ -140,23 +189,26 @@ export class StoreMachine<
 
   /**
    * Calls `listener` after the local copy has changed or has been loaded again. Changes that arrive together
-   * cause one call. Returns a function that unsubscribes.
+   * cause one call. If it returns a promise, the next call waits for that, but only for a few seconds.
+   * Returns a function that unsubscribes.
    */
   onChange(listener: () => unknown): () => void {
     if (typeof listener !== 'function') throw wrongValue('the listener', listener, 'a function');
     if (this.#closing !== undefined) return () => {};
-    const own = callContexts.bind(listener);
-    this.#listeners.add(own);
-    this.#open.listeners.add(own);
-    return () => {
-      this.#listeners.delete(own);
-      this.#open.listeners.delete(own);
-    };
+    const { name, listeners } = this.#open;
+    const stopped = new CancelController();
+    const own = new ChangeListener(this.#core, name, callContexts.bind(listener), stopped);
+    listeners.add(own);
+    whenFired([this.#closed, stopped], () => {
+      stopped.fire(undefined);
+      listeners.delete(own);
+    });
+    return () => stopped.fire(undefined);
   }
 
   /**
-   * Rejects further calls, waits for the pending ones, and frees the local copy unless another handle uses
-   * it. The stored state stays. Closing the store also closes its machines.
+   * Rejects further calls, ends live queries, waits for the pending calls, and frees the local copy unless
+   * another handle uses it. The stored state stays. Closing the store also closes its machines.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -168,19 +220,19 @@ export class StoreMachine<
   }
 
   async #close(): Promise<void> {
-    for (const listener of this.#listeners) this.#open.listeners.delete(listener);
-    this.#listeners.clear();
+    this.#closed.fire(undefined);
     if (this.#pendingCalls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     openMachinesOf(this.#core).release(this.#open);
   }
 
-  async #prepare(deadline: Deadline): Promise<void> {
+  async #prepare(definition: StoreDefinition, deadline: Deadline): Promise<void> {
     const { follower } = this.#open;
     await follower.load(deadline);
     // The copy may be another handle's, and older than this call.
     await follower.catchUp({ timeoutMs: this.#core.client.timeoutMs, ...limitsOf(deadline) });
     const { copy } = follower.latest!;
     this.#state.checkKinds(copy);
+    for (const text of shapeChanges(definition, copy)) this.#slips.warn(text);
     if (!this.#state.hasUnstoredValues(copy)) return;
     const command = { name: '', schema: undefined, run: this.#state.storeInitialValues };
     await this.#command(command, undefined, limitsOf(deadline)).catch((err: unknown) => {
@@ -212,15 +264,27 @@ export class StoreMachine<
     options: Omit<StoreCommandOptions, 'signal'> & Limits,
   ): Promise<unknown> {
     checkOptions(options, commandOptionNames, true);
-    const resultKey = resultKeyOf(command.name, options.idempotencyKey);
+    const key = IdempotencyKey.of(command.name, options);
     const holding = fenceOf(options.holding);
     const handler = callContexts.bind(command.run as CommandInit['handler']);
     const value = command.schema === undefined ? given : checked(command.schema, given);
     const isChecking = command.schema !== undefined && value instanceof Promise;
     const input: [Uint8Array] = [isChecking ? noInput : encodeValue(value)];
+    key?.noteInput(given);
+    if (!isChecking && value !== given) key?.noteInput(value);
+    const mayUseMargin = noteCaller(this.#core, this.#open, key);
     const receiver = new FieldReceiver<unknown, 'value'>('value');
     const call = new CommandCall(
-      { state: this.#state, handler, input, resultKey, holding },
+      {
+        name: command.name,
+        state: this.#state,
+        slips: this.#slips,
+        handler,
+        input,
+        key,
+        holding,
+        mayUseMargin,
+      },
       receiver,
     );
     const isAdmitted = this.#core.executor.track(call, limitsOfCall(options));
@@ -230,32 +294,44 @@ export class StoreMachine<
       value
         .then((output) => {
           input[0] = encodeValue(output);
+          key?.noteInput(output);
           enqueue();
         })
         .catch((error: unknown) => call.reject(error));
     return receiver.promise;
   }
 
-  async #query(
-    query: (state: unknown, input: unknown) => unknown,
-    input: unknown,
-    options: StoreQueryOptions,
-  ): Promise<unknown> {
+  async #query(query: Query, input: unknown, options: StoreQueryOptions): Promise<unknown> {
     checkOptions(options, queryOptionNames, true);
     const { follower } = this.#open;
-    const state = this.#state;
-    const { signal, timeoutMs = this.#core.client.timeoutMs } = limitsOfCall(options);
+    const { clock, client } = this.#core;
+    const { signal, timeoutMs = client.timeoutMs } = limitsOfCall(options);
+    const endMs = clock.monotonicMs() + timeoutMs;
     // A local query waits too: one that another query starts must not take over its scope.
     await (options.consistency === 'local'
       ? undefined
       : this.#core.startCall('plain', () => follower.catchUp({ signal, timeoutMs })));
-    const run = (): unknown => {
-      if (signal?.aborted) throw aborted(signal.reason);
-      if (follower.closed.aborted) throw storeClosed();
-      const scope = { copy: follower.latest!.copy, batch: undefined, fault: undefined };
-      return state.run(scope, () => query(state.fields, input));
-    };
-    return this.#queryLane.run(callContexts.bind(run));
+    const run = callContexts.bind(() => this.#ask(query, input, follower.latest!.copy));
+    const limits = { signal, closed: follower.closed, timeoutMs, endMs };
+    return runInLane(this.#queryLane, clock, limits, run);
+  }
+
+  #live(name: string, query: Query, given: unknown, options: LiveOptions): AsyncIterable<unknown> {
+    checkOptions(options, liveOptionNames, true);
+    if (this.#core.guard.isInCommand) throw this.#core.guard.fail();
+    const { live } = this.#open;
+    const input = encodeValue(given);
+    const id = `${this.#state.id}/${name.length}/${name}${latin1(input)}`;
+    return viewOf({
+      tasks: live.tasks,
+      signals: [options.signal, this.#closed],
+      open: () => live.open(id, (copy, reads) => this.#ask(query, decodeValue(input), copy, reads)),
+    });
+  }
+
+  #ask(query: Query, input: unknown, copy: Copy, reads?: ReadSet): unknown {
+    const scope = { copy, batch: undefined, reads, slips: this.#slips, fault: undefined };
+    return this.#state.run(scope, () => query(this.#state.fields, input));
   }
 }
 
@@ -267,11 +343,4 @@ function limitsOfCall({ signal, timeoutMs }: Limits): Limits {
 /** The limits of one step. Without a timeout of the whole call, each step has the store's. */
 function limitsOf({ signal, leftMs }: Deadline): Limits {
   return Number.isFinite(leftMs) ? { signal, timeoutMs: leftMs } : { signal };
-}
-
-function resultKeyOf(command: string, idempotencyKey: unknown): ByteString | undefined {
-  if (idempotencyKey === undefined || idempotencyKey === null) return undefined;
-  if (typeof idempotencyKey !== 'string' || idempotencyKey === '')
-    throw wrongValue('idempotencyKey', idempotencyKey, 'a string that is not empty');
-  return `${folders.result}${wireName(command)}/${wireName(idempotencyKey)}`;
 }

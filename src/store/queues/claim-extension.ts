@@ -1,12 +1,15 @@
 /**
- * Extends a claim to cover a step's own timeout. That is done before the step starts, because a
+ * Keeps a claim beyond its timeout. For a step with its own timeout, that is done before it starts, because a
  * step that blocks the event loop cannot renew its claim.
  */
+
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
-import { extendClaim } from '../../primitives/queue/work.ts';
+import { extendClaim, reportProgress } from '../../primitives/queue/work.ts';
 import { wireDuration } from '../check-number.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
+import { hasCode } from '../runtime/failures.ts';
+import type { StepHost } from '../workflows/step-host.ts';
 
 export class ClaimExtension {
   readonly #context: QueueContext;
@@ -35,4 +38,18 @@ export class ClaimExtension {
     this.#untilMs = Math.max(this.#untilMs, sentMs + wantedMs);
     return reply;
   }
+}
+
+/** A handler that has finished must not run again because its writes wait for space. */
+export function keepingClaim<Result>(
+  { context, claim }: StepHost,
+  ending: Promise<Result>,
+): Promise<Result> {
+  const { core, queue } = context;
+  const renewIfFull = async (error: unknown): Promise<void> => {
+    const waitsForSpace = hasCode(error, 'no-space') && core.executor.cluster.isNative;
+    if (waitsForSpace) await core.executor.run(reportProgress, { queue, claim });
+  };
+  ending.catch(renewIfFull).catch((err) => core.logger.debug({ err }, 'could not renew a claim'));
+  return ending;
 }

@@ -8,21 +8,26 @@ import type { QueueContext } from '../items/queue-context.ts';
 import { jsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import type { Work } from '../runtime/running-work.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { postponeMsOf } from '../workflows/pause-times.ts';
 import { addCalls } from '../workflows/run-calls.ts';
 import { originOf, runIdOf, type StepHost } from '../workflows/step-host.ts';
 import { StepRunner } from '../workflows/step-runner.ts';
+import { jobWork } from './job-work.ts';
 import type { AttemptInfo } from './work-options.ts';
 
 const slowToStopMs = 4_000;
 /** Stored in place of a result that is too large or not JSON. */
 export const resultNotKept = '';
 
-export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
+export class Handling<
+  Host extends StepHost & Pick<ItemRun, 'progress'> & { readonly undecided: boolean },
+> {
   host: Host;
   readonly signal = new LazySignal();
   readonly writes: WriteBuffer;
+  readonly work: Work;
   /** Created by the first durable call, or for an item that has steps. */
   steps: StepRunner | undefined;
   postponeMs: number | undefined;
@@ -33,6 +38,7 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
 
   constructor(host: Host) {
     this.host = host;
+    this.work = jobWork(host, () => this.host.undecided);
     this.writes = new WriteBuffer(host.context.core, 2);
     this.writes.origin = shortLived(() =>
       originOf(this.host, `writes/${this.steps?.context.branch.path ?? ''}`),

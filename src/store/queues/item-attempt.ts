@@ -23,6 +23,7 @@ import { decoded, jsonText } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
+import { runningWork, type Work } from '../runtime/running-work.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
@@ -34,9 +35,10 @@ import { complete, continueAsNew } from '../workflows/run-reports.ts';
 import type { StepHost, Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
-import { ClaimExtension } from './claim-extension.ts';
+import { ClaimExtension, keepingClaim } from './claim-extension.ts';
 import { ClaimTimer } from './claim-timer.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
+import type { FreedIds } from './freed-ids.ts';
 import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
 import type { OldCode } from './old-code.ts';
 import type { Listeners } from './work-options.ts';
@@ -56,6 +58,7 @@ export interface AttemptOwner {
   readonly abandonAfterMs: number;
   readonly listeners: Listeners;
   readonly oldCode: OldCode;
+  readonly freedIds: FreedIds;
   readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
   /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(): void;
@@ -116,6 +119,10 @@ export class ItemAttempt implements StepHost {
     return this.#handling.signal.signal;
   }
 
+  get work(): Work {
+    return this.#handling.work;
+  }
+
   get attempt(): number {
     return this.details.attempt;
   }
@@ -158,7 +165,8 @@ export class ItemAttempt implements StepHost {
       if (this.details.hasSteps) await handling.runner().load();
       if (this.#mayStart()) {
         this.#owner.listeners.onStarted?.(handling.info);
-        const handle = () => handler(value, handling.createRun(key));
+        const handle = () =>
+          runningWork.enter(handling.work, () => handler(value, handling.createRun(key)));
         const result = await (this.#span ? this.#span.enter(handle) : handle());
         const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
         outcome = { result, writes };
@@ -302,9 +310,10 @@ export class ItemAttempt implements StepHost {
       try {
         const encoded = writes.size === 0 ? undefined : await writes.encode();
         const task = { ...this.#task('continue a run as new'), isFinal: isEndRejected };
-        await this.context.core.client.supervise(task, () =>
-          this.#keepingClaim(continueAsNew(steps!, body, encoded)),
+        const isContinued = await this.context.core.client.supervise(task, () =>
+          keepingClaim(this, continueAsNew(steps!, body, encoded)),
         );
+        if (isContinued) this.work.succeeded(this.context.core.work);
       } catch (error) {
         if (!this.context.core.client.closed.aborted) await this.#failToEnd(error);
       }
@@ -416,10 +425,14 @@ export class ItemAttempt implements StepHost {
         { action: 'complete a queue item', fields: this.logFields, isFinal },
         () => {
           attempts++;
-          return this.#keepingClaim(complete(this, this.#steps, args, writes?.blobs));
+          return keepingClaim(this, complete(this, this.#steps, args, writes?.blobs));
         },
       );
-      if (isCompleted) this.#owner.listeners.onCompleted?.(this.#handling.info, returned.result);
+      if (isCompleted) {
+        this.work.succeeded(core.work);
+        this.#owner.freedIds.completed(this);
+        this.#owner.listeners.onCompleted?.(this.#handling.info, returned.result);
+      }
       if (isCompleted || attempts > 1 || isLate) return isCompleted;
       core.logger.warn(
         this.logFields,
@@ -433,17 +446,6 @@ export class ItemAttempt implements StepHost {
       if (!isLate) await this.#failToEnd(error);
     }
     return false;
-  }
-
-  /** A handler that has finished must not run again because its writes wait for space. */
-  #keepingClaim<Result>(ending: Promise<Result>): Promise<Result> {
-    const { core, queue } = this.context;
-    const renewIfFull = async (error: unknown): Promise<void> => {
-      const waitsForSpace = hasCode(error, 'no-space') && core.executor.cluster.isNative;
-      if (waitsForSpace) await core.executor.run(reportProgress, { queue, claim: this.claim });
-    };
-    ending.catch(renewIfFull).catch((err) => core.logger.debug({ err }, 'could not renew a claim'));
-    return ending;
   }
 
   #failToEnd(err: unknown): Promise<void> {

@@ -15,6 +15,7 @@ import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
+import { FreedIds } from './freed-ids.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
 import { expiredText, OldCode } from './old-code.ts';
@@ -44,6 +45,7 @@ export class Worker implements AttemptOwner {
   readonly oldCode: OldCode;
   readonly #concurrency: number;
   readonly #quit: CancelController;
+  readonly freedIds: FreedIds;
   readonly #stop: CancelController;
   /** Attempts whose outcome has not committed. */
   readonly #attempts = new Set<ItemAttempt>();
@@ -80,6 +82,7 @@ export class Worker implements AttemptOwner {
     this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
+    this.freedIds = new FreedIds(context, quit);
     this.#scan = new KeyScan(context, quit);
   }
 
@@ -113,6 +116,7 @@ export class Worker implements AttemptOwner {
       return false;
     };
     core.workers.add(isRunning);
+    core.work.attempts.add(this.#attempts);
     const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#quit };
     while (!this.#quit.aborted) {
       if (this.#freeSlots() > 0) await core.client.persist(task, () => this.#round());
@@ -124,6 +128,7 @@ export class Worker implements AttemptOwner {
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
     core.workers.delete(isRunning);
+    core.work.attempts.delete(this.#attempts);
     unregister();
     unlistenPause();
     this.#unlistenSession();

@@ -15,6 +15,7 @@ import { CommandGuard } from './command-guard.ts';
 import { Executor } from './executor.ts';
 import { type Operation, PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { RetryingClient } from './retrying-client.ts';
+import { StoreWork } from './running-work.ts';
 import { SessionKeeper } from './session.ts';
 import { TaskTracker } from './task-tracker.ts';
 
@@ -58,6 +59,7 @@ export class Core {
   readonly quarantine = { taken: false };
   /** Each worker of this store, as a test of whether it is running an item. */
   readonly workers = new Set<(queue: string, id: string) => boolean>();
+  readonly work = new StoreWork();
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();
   /** By workflow: executions whose code did not match their history, and events that no wait took. */

@@ -8,6 +8,7 @@ import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { describeError } from '../runtime/failures.ts';
+import { runningWork } from '../runtime/running-work.ts';
 import { traceScheduledRun } from '../tracing.ts';
 import { DueTimes } from './due-times.ts';
 import { JobRecord } from './job-record.ts';
@@ -170,7 +171,9 @@ export class JobRunner {
         pusher: { kind: 'schedule', name, logger: this.#core.logger },
       });
     const call = (signal: AbortSignal) =>
-      work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt });
+      runningWork.run(() =>
+        work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt }),
+      );
     const unwatch = this.#longRuns.watch(time);
     try {
       await traceScheduledRun(name, running, () =>

@@ -2,12 +2,13 @@
  * Tells which branch or step makes a call. Tracking async context slows every promise down before Node
  * 24, so it is enabled only while a step's callback runs, or a run with branches is in memory.
  */
+import type { Work } from '../runtime/running-work.ts';
 import type { Branch, Call, Outcome } from './branch.ts';
 
 export interface CallContext {
   readonly branch: Branch;
   /** Set inside a step's callback. */
-  readonly step?: { readonly call: Call };
+  readonly step?: { readonly call: Call; readonly work?: Work };
 }
 
 /** The part of AsyncLocalStorage that is used. */
@@ -27,6 +28,8 @@ class CallContexts {
   storage: ContextStorage | undefined;
   /** Ties a callback to the caller's async context, the application's own included. Set like `storage`. */
   bind = <Args extends unknown[], Result>(callback: (...args: Args) => Result) => callback;
+  /** Runs a callback outside the async context of any caller. Set like `storage`. */
+  detached = (callback: () => unknown): unknown => callback();
   #users = 0;
 
   get current(): CallContext | undefined {

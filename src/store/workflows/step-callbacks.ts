@@ -9,6 +9,7 @@ import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import { Work } from '../runtime/running-work.ts';
 import type { Call } from './branch.ts';
 import { type CallContext, type ContextUser, callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
@@ -26,6 +27,8 @@ export interface Attempt extends ContextUser {
   readonly buffer: WriteBuffer;
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
+  /** Set when its callback starts. */
+  work?: Work;
   /** Set by `postpone()`. */
   postponeMs?: number;
   /** That may have been meant for another step. */
@@ -207,6 +210,8 @@ export class StepCallbacks {
           attempt: attempt.number,
           writes: buffer.root(),
         };
+        const isRunning = (): boolean => this.#running.get(call) === running;
+        attempt.work = new Work({ id: given.id, name: given.id, job: host.work, isRunning });
         const context = { branch: call.branch, step: attempt };
         const outcome = callContexts.run(attempt, context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(

@@ -7,6 +7,7 @@ import type { suspendItem } from '../../primitives/workflow/steps.ts';
 import type { Origin } from '../items/derived-ids.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
+import type { Work } from '../runtime/running-work.ts';
 import type { Session } from '../runtime/session.ts';
 
 /** What a suspended run waits for. */
@@ -19,6 +20,7 @@ export interface StepHost {
   readonly id: string;
   readonly claim: ClaimRef;
   readonly session: Session;
+  readonly work: Work;
   readonly attempt: number;
   readonly signal: AbortSignal;
   /** Whether the run's signal has fired. Reading this does not create the lazy AbortSignal. */

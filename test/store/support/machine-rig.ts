@@ -1,6 +1,10 @@
 /** A small bank as a machine, opened on two instances of a store on virtual time. */
+
+import { latin1, latin1Bytes } from '../../../src/base/latin1.ts';
+import { nameOfWire } from '../../../src/store/key-layout.ts';
 import { machine, map, Refusal, type StoreOptions } from '../../../src/store.ts';
 import { rig } from './rig.ts';
+import type { VirtualCluster } from './virtual-cluster.ts';
 
 export const bank = machine({
   state: { cents: map<string, number>(), notes: map<number, string>(), count: 0 },
@@ -28,6 +32,21 @@ export const bank = machine({
     dump: ({ notes }) => new Map(notes),
   },
 });
+
+export const minuteMs = 60_000;
+export const dayMs = 86_400_000;
+
+/** The keys of all machines, or the unescaped ends of those in one folder of their data. */
+export function storedKeys({ memory }: VirtualCluster, folder?: string): string[] {
+  const keys = memory.machine.model
+    .keys(latin1Bytes('quorate/machine/'), latin1Bytes('quorate/machine0'), 1e6)
+    .map((key) => latin1(key));
+  if (folder === undefined) return keys;
+  const parts = keys.map((key) => key.split('/').slice(5));
+  return parts.flatMap(([first, ...rest]) =>
+    first === folder ? rest.map(nameOfWire).join('/') : [],
+  );
+}
 
 export const local = { consistency: 'local' } as const;
 

@@ -1,0 +1,37 @@
+/** Recognizes the input of a call with an idempotency key. Digests are stored, so they must never change. */
+import { isPlainObject } from '../../base/type-checks.ts';
+import { addHash, entryHash } from '../../machine/value-hash.ts';
+import { valueDepthMax } from '../../machine/value-writer.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+
+const seeds = { call: 1, leaf: 2, array: 3, object: 4, map: 5, set: 6 } as const;
+
+/**
+ * Ignores the order of properties and those that are undefined, which a client may change in a retry.
+ * @returns undefined if the input cannot be stored
+ */
+export function inputDigest(resultKey: ByteString, input: unknown): number | undefined {
+  try {
+    return entryHash(seeds.call, resultKey, digestOf(input, 0));
+  } catch {
+    // Either a schema converts this input, or encoding it reports the error.
+    return undefined;
+  }
+}
+
+function digestOf(value: unknown, depth: number): number {
+  if (typeof value !== 'object' || value === null) return entryHash(seeds.leaf, 0, value);
+  if (depth > valueDepthMax) throw new RangeError('the input nests too deeply');
+  let sum = 0;
+  const add = (seed: number, place: unknown, part: unknown): void => {
+    sum = addHash(sum, entryHash(seed, place, digestOf(part, depth + 1)));
+  };
+  if (Array.isArray(value)) for (const [at, item] of value.entries()) add(seeds.array, at, item);
+  else if (value instanceof Map) for (const [key, item] of value) add(seeds.map, key, item);
+  else if (value instanceof Set) for (const item of value) add(seeds.set, 0, item);
+  else if (!isPlainObject(value)) return entryHash(seeds.leaf, 0, value);
+  else
+    for (const [name, item] of Object.entries(value))
+      if (item !== undefined) add(seeds.object, name, item);
+  return sum;
+}

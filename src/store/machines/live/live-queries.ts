@@ -1,0 +1,64 @@
+/** The live queries of one machine, indexed by the keys that they have read. */
+import type { ByteString } from '../../../primitives/byte-string.ts';
+import type { Copy } from '../copy.ts';
+import type { Follower } from '../follower.ts';
+import { headKey } from '../layout.ts';
+import { type LiveOwner, LiveQuery, type RunQuery } from './live-query.ts';
+import type { LiveTasks } from './live-tasks.ts';
+
+export class LiveQueries implements LiveOwner {
+  readonly tasks: LiveTasks;
+  readonly #follower: Follower;
+  readonly #byId = new Map<string, LiveQuery>();
+  readonly #readers = new Map<ByteString, Set<LiveQuery>>();
+  #loads = 0;
+
+  constructor(tasks: LiveTasks, follower: Follower) {
+    this.tasks = tasks;
+    this.#follower = follower;
+  }
+
+  get copy(): Copy {
+    return this.#follower.latest!.copy;
+  }
+
+  /** @param id the same for the viewers of one query and input */
+  open(id: string, run: RunQuery): LiveQuery {
+    if (!this.#byId.has(id)) this.#byId.set(id, new LiveQuery(this, id, run));
+    this.copy.onChange = this.#invalidate;
+    return this.#byId.get(id)!;
+  }
+
+  remove({ id }: LiveQuery): void {
+    this.#byId.delete(id);
+    const copy = this.#follower.latest?.copy;
+    if (this.#byId.size === 0 && copy !== undefined) copy.onChange = undefined;
+  }
+
+  follow(query: LiveQuery, before: Iterable<ByteString>, after: Iterable<ByteString>): void {
+    const readers = this.#readers;
+    const dropped = new Set(before);
+    for (const key of after)
+      if (!dropped.delete(key))
+        readers.set(key, (readers.get(key) ?? new Set<LiveQuery>()).add(query));
+    for (const key of dropped) {
+      const others = readers.get(key)!;
+      others.delete(query);
+      if (others.size === 0) readers.delete(key);
+    }
+  }
+
+  /** Call it after each commit and load. */
+  changed(): void {
+    const isReloaded = this.#loads !== this.#follower.loads;
+    this.#loads = this.#follower.loads;
+    if (this.#byId.size === 0) return;
+    if (!isReloaded) return this.#invalidate(headKey);
+    this.copy.onChange = this.#invalidate;
+    for (const query of this.#byId.values()) query.invalidate();
+  }
+
+  readonly #invalidate = (key: ByteString): void => {
+    for (const query of this.#readers.get(key) ?? []) query.invalidate();
+  };
+}

@@ -1,0 +1,54 @@
+/** Runs a store's live queries and delivers their results in order, a short slice at a time. */
+import type { Clock } from '../../../ports/clock.ts';
+import { callContexts } from '../../workflows/call-context.ts';
+
+export interface LiveTask {
+  /** Must not throw. */
+  perform(): void;
+}
+
+/** Far less than other bulk work gets, because a command waits for a slice in each of its several turns. */
+const slice = { ms: 0.1, tasks: 256 };
+
+export class LiveTasks {
+  readonly #clock: Clock;
+  #due: LiveTask[] = [];
+  /** Reversed, and older than those that are due. */
+  #taken: LiveTask[] = [];
+  #isRunning = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  add(task: LiveTask): void {
+    this.#due.push(task);
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    // Viewers share a run, so it must not see the async context of any of them.
+    void callContexts.detached(() => this.#run());
+  }
+
+  async #run(): Promise<void> {
+    const clock = this.#clock;
+    // Lets the rest of a commit arrive, and its caller go first.
+    await new Promise<void>((resolve) => clock.endOfTurn(resolve));
+    while (await this.#runSlice()) await new Promise<void>((resolve) => clock.nextSlice(resolve));
+  }
+
+  /** Resolves to whether tasks may be left. */
+  async #runSlice(): Promise<boolean> {
+    const endMs = this.#clock.monotonicMs() + slice.ms;
+    for (let left = slice.tasks; left > 0; left--) {
+      if (this.#taken.length === 0) [this.#taken, this.#due] = [this.#due.reverse(), []];
+      const task = this.#taken.pop();
+      this.#isRunning = task !== undefined;
+      if (task === undefined) return false;
+      task.perform();
+      // The viewer's loop runs now, so its time counts.
+      await undefined;
+      if (this.#clock.monotonicMs() > endMs) break;
+    }
+    return true;
+  }
+}

@@ -1,0 +1,18 @@
+/** Describes a call of a queue's handler to the machines that it calls. */
+import { incarnationOf } from '../../primitives/queue/incarnation.ts';
+import { ownerOf } from '../../primitives/queue/notices.ts';
+import { Work } from '../runtime/running-work.ts';
+import { runIdOf, type StepHost } from '../workflows/step-host.ts';
+
+export function jobWork(host: StepHost, isRunning: () => boolean): Work {
+  const { context, claim, details } = host;
+  const { queue } = context;
+  const id = runIdOf(host);
+  // A hook sees the id of the item, which follows a number in that of its notice.
+  const isHook = ownerOf(queue) !== queue;
+  return new Work({
+    id: isHook ? id.slice(id.indexOf(':') + 1) || id : id,
+    name: `${queue}/${incarnationOf(claim.id, details) ?? claim.id}`,
+    isRunning,
+  });
+}

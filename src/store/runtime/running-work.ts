@@ -1,0 +1,117 @@
+/**
+ * Tells a machine's command which handler has called it. Tracking async context slows every promise down
+ * before Node 24, so handlers are tracked only while a machine is open.
+ */
+
+/** A machine, as the work that holds idempotency keys in it sees it. */
+export interface KeyKeeper {
+  releaseKeys(work: string): void;
+}
+
+/** What a store knows about its work and its machines. */
+export class StoreWork {
+  /** The attempts of each of its workers. */
+  readonly attempts = new Set<Iterable<{ readonly work: Work }>>();
+  /** The open machines in which some work holds keys. Set when the first machine opens. */
+  keepersOf: ((work: string) => KeyKeeper[]) | undefined;
+}
+
+export interface WorkInit {
+  /** The id that its handler sees, and a name that no other work has. A scheduled run and a `once` have neither. */
+  readonly id?: string;
+  readonly name?: string;
+  /** The job of a step. */
+  readonly job?: Work;
+  isRunning(): boolean;
+}
+
+/** One call of a handler, or of a step's callback. */
+export class Work {
+  readonly init: WorkInit;
+  hasSucceeded = false;
+  /** The period of tracking in which it began, if any. */
+  period: number | undefined;
+  /** The machines that it has called with its id. They may have closed since, or belong to another store. */
+  keepers: Set<KeyKeeper> | undefined;
+
+  constructor(init: WorkInit) {
+    this.init = init;
+  }
+
+  /** Whether it may run again, and would then use this idempotency key. */
+  needs(key: string): boolean {
+    const { id } = this.init;
+    return id !== undefined && !this.hasSucceeded && key.includes(id);
+  }
+
+  /** Call it once the store has recorded the success. */
+  succeeded({ keepersOf }: StoreWork): void {
+    this.hasSucceeded = true;
+    if (keepersOf === undefined && this.keepers === undefined) return;
+    const name = this.init.name!;
+    for (const keeper of new Set([...(keepersOf?.(name) ?? []), ...(this.keepers ?? [])]))
+      keeper.releaseKeys(name);
+  }
+}
+
+/** The part of AsyncLocalStorage that is used. */
+interface WorkStorage {
+  run<Result>(work: Work | undefined, callback: () => Result): Result;
+  getStore(): Work | undefined;
+  disable(): void;
+}
+
+class RunningWork {
+  /** Set by the entry point, because this layer cannot import Node's modules. */
+  storage: WorkStorage | undefined;
+  #openMachines = 0;
+  #period = 0;
+
+  get current(): Work | undefined {
+    return this.storage?.getStore();
+  }
+
+  /** Calls a handler. */
+  enter<Result>(work: Work, handle: () => Result): Result {
+    if (this.#openMachines === 0 || this.storage === undefined) return handle();
+    work.period = this.#period;
+    return this.storage.run(work, handle);
+  }
+
+  /** Calls a handler that has no id. */
+  async run<Result>(handle: () => Result | Promise<Result>): Promise<Result> {
+    let isRunning = true;
+    try {
+      return await this.enter(new Work({ isRunning: () => isRunning }), handle);
+    } finally {
+      isRunning = false;
+    }
+  }
+
+  /** A job that began before a machine was opened, as when it opens its own, is known only by its id. */
+  findUntracked({ attempts }: StoreWork, key: string): Work | undefined {
+    let found: Work | undefined;
+    for (const ofWorker of attempts)
+      for (const { work } of ofWorker) {
+        if (work.period === this.#period || !work.needs(key)) continue;
+        // The key of job 12 also contains the id of job 1.
+        if (found === undefined || work.init.id!.length > found.init.id!.length) found = work;
+      }
+    return found;
+  }
+
+  machineOpened(): void {
+    this.#openMachines++;
+  }
+
+  machineClosed(): void {
+    if (--this.#openMachines > 0) return;
+    const { storage } = this;
+    this.#period++;
+    // Node 24 erases the context in which `disable()` is called, so give it one of its own.
+    storage?.run(undefined, () => storage.disable());
+  }
+}
+
+/** Shared by all stores, because a handler of one store may call a machine of another. */
+export const runningWork: RunningWork = new RunningWork();

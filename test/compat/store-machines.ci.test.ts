@@ -1,0 +1,108 @@
+/** A replica of release 0.7 and a current one share a machine, on a server of either. */
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { latin1 } from '../../src/base/latin1.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
+import * as currentServer from '../../src/server.ts';
+import * as current from '../../src/store.ts';
+import { startServer } from '../etcd/in-process-server.ts';
+import { patientStore } from '../processes/waiting.ts';
+import { releasedCheckout } from './released.ts';
+
+async function openReplica(library: typeof current, endpoints: string) {
+  const store = library.connectStore({ ...patientStore, endpoints, logger: silentLogger });
+  onTestFinished(() => store.close());
+  const definition = library.machine({
+    ...(library === current && { strict: true }),
+    state: { cents: library.map<string, number>() },
+    commands: {
+      credit({ cents }, user: string) {
+        if (user === 'eve') throw new library.Refusal('blocked', 'no', { details: { user } });
+        return cents.set(user, (cents.get(user) ?? 0) + 100).get(user);
+      },
+    },
+    queries: { cents: ({ cents }, user: string) => cents.get(user) },
+  });
+  const open = () => store.machine('wallets', definition);
+  return { store, open, wallets: await open() };
+}
+
+test.for(['0.7', 'this release'])(
+  'they share keys and changes on a server of %s',
+  async (release, context) => {
+    const checkout = await releasedCheckout(context, '01d60b18');
+    const load = (name: string) => import(join(checkout, `dist/src/${name}.js`));
+    const { server, endpoint, stop } = await startServer(
+      [],
+      {},
+      release === '0.7' ? await load('server') : currentServer,
+    );
+    onTestFinished(stop);
+    const [old, now] = [
+      await openReplica(await load('store'), endpoint),
+      await openReplica(current, endpoint),
+    ];
+    const credit = ({ wallets }: typeof old, user: string, idempotencyKey: string) =>
+      wallets.commands
+        .credit(user, { idempotencyKey })
+        .catch(({ code, details }) => [code, details.user]);
+    const stored = async (key: string) => {
+      const { kvs } = await server.kv.range(
+        currentServer.rangeRequest('quorate/machine/', { prefix: true }),
+      );
+      return kvs.find(
+        (kv) =>
+          latin1(kv.key).endsWith(`/result/credit/${key}`) && !latin1(kv.key).includes('/call/'),
+      )!;
+    };
+    const view = now.wallets.live.cents('ada');
+    expect((await view.next()).value).toBeUndefined();
+
+    // Each reads the other's outcomes, which have the same bytes.
+    for (const [first, second, user] of [
+      [old, now, 'ada'],
+      [now, old, 'bob'],
+    ] as const) {
+      for (const replica of [first, second]) {
+        expect(await credit(replica, user, user)).toBe(100);
+        expect(await credit(replica, 'eve', `no-${user}`)).toEqual(['blocked', 'eve']);
+      }
+    }
+    for (const prefix of ['', 'no-'])
+      expect((await stored(`${prefix}bob`)).value).toEqual((await stored(`${prefix}ada`)).value);
+    expect((await view.next()).value).toBe(100);
+    expect(await credit(now, 'other', 'ada')).toBe(100);
+    expect(await credit(now, 'other', 'bob')).toEqual(['invalid-input', undefined]);
+
+    // A job's key goes from 0.7 to this release, which holds and shortens it, and back.
+    await credit(old, 'joe', 'job');
+    const written = await stored('job');
+    let held = written;
+    const jobs = now.store.queue('jobs');
+    void jobs.work(async (_, { id }) => {
+      const results = [await credit(now, 'joe', id), await credit(old, 'joe', id)];
+      held = await stored(id);
+      return results;
+    });
+    expect(await jobs.result(await jobs.push(null, { id: 'job' }))).toEqual([100, 100]);
+    expect(held.modRevision).toBeGreaterThan(written.modRevision);
+    await expect
+      .poll(async () => (await stored('job')).modRevision, { timeout: 20_000 })
+      .toBeGreaterThan(held.modRevision);
+    await old.wallets.close();
+    old.wallets = await old.open();
+    expect(await credit(old, 'joe', 'job')).toBe(100);
+
+    await Promise.all(
+      [old, now].flatMap((replica, at) =>
+        Array.from({ length: 20 }, (_, n) => credit(replica, 'hot', `${at}:${n}`)),
+      ),
+    );
+    expect(await old.wallets.queries.cents('hot')).toBe(4_000);
+    await old.store.deleteMachine('wallets');
+    expect((await view.next()).value).toBeUndefined();
+    expect(
+      (await server.kv.range(currentServer.rangeRequest('quorate/machine/', { prefix: true }))).kvs,
+    ).toEqual([]);
+  },
+);

@@ -1,0 +1,241 @@
+/** Mistakes that warn once, and that a strict machine rejects. */
+import fc from 'fast-check';
+import * as v from 'valibot';
+import { describe, expect, it } from 'vitest';
+import { compareKeys, type Key } from '../../../src/machine/key.ts';
+import type { StateOf } from '../../../src/machine/shape.ts';
+import { cell, list, machine, map, orderedMap, Refusal } from '../../../src/store.ts';
+import { captureWarnings } from '../../member/warnings.ts';
+import { numbers, rejects, rig } from '../support/rig.ts';
+
+const shape = { entries: orderedMap<Key, unknown>(), log: list(), one: cell<unknown>(0) };
+type State = StateOf<typeof shape>;
+
+async function open(strict: boolean) {
+  const t = rig('native', {}, { strict: true });
+  let generated = 0;
+  const definition = machine({
+    strict,
+    state: shape,
+    inputs: {
+      stamp: v.object({ user: v.string(), id: v.optional(v.number(), () => ++generated) }),
+    },
+    commands: {
+      echo: (_, input: unknown) => input,
+      stamp: (_, input) => input,
+      run: (state, at: number) => scripts[at]!(state),
+    },
+    queries: {
+      range: ({ entries }, options: unknown) =>
+        [...entries.range(options as never)].map(([key]) => key),
+    },
+  });
+  const scripts: ((state: State) => unknown)[] = [];
+  const shop = await t.store.machine('shop', definition);
+  return {
+    ...t,
+    ...shop,
+    definition,
+    run: (script: (state: State) => unknown) => shop.commands.run(scripts.push(script) - 1),
+    texts: () => t.cluster.lines.map(({ text }) => text),
+  };
+}
+
+describe('an idempotency key', () => {
+  const options = { idempotencyKey: 'order-1' };
+
+  it('with another input gets the first result, and warns once', async () => {
+    const t = await open(false);
+    for (const user of ['ada', 'bob', 'eve'])
+      expect(await t.commands.echo(user, options)).toBe('ada');
+    const warning = expect.stringContaining('echo was reused with another input');
+    expect(t.texts()).toEqual([warning]);
+    await (await t.other.machine('shop', t.definition)).commands.echo('bob', options);
+    expect(t.texts()).toEqual([warning, warning]);
+  });
+
+  it('with another input is rejected by a strict machine, in the same commit and after a load', async () => {
+    const t = await open(true);
+    const [first, second] = [t.commands.echo('ada', options), t.commands.echo('bob', options)];
+    const neighbour = t.commands.echo('bob', { idempotencyKey: 'order-2' });
+    await rejects(second, 'invalid-input', 'reused');
+    expect([await first, await neighbour]).toEqual(['ada', 'bob']);
+    const { commands } = await t.other.machine('shop', t.definition);
+    await rejects(commands.echo('bob', options), 'invalid-input', 'reused');
+    expect(await commands.echo('ada', options)).toBe('ada');
+  });
+
+  it('recognizes reordered properties, and an input before or after its schema', async () => {
+    const { commands } = await open(true);
+    await commands.echo({ a: [1, 2], b: new Set('xy') }, options);
+    await commands.echo({ b: new Set('yx'), c: undefined, a: [1, 2] }, options);
+    await rejects(commands.echo({ a: [2, 1], b: new Set('xy') }, options), 'invalid-input');
+    expect(await commands.stamp({ user: 'ada' }, options)).toEqual({ user: 'ada', id: 1 });
+    expect(await commands.stamp({ user: 'ada' }, options)).toEqual({ user: 'ada', id: 1 });
+    await commands.stamp({ user: 'ada', id: 1, sentAt: 5 } as never, options);
+    await rejects(commands.stamp({ user: 'bob' }, options), 'invalid-input');
+  });
+});
+
+describe('a change after set()', () => {
+  const stores = {
+    map: (state: State, value: object) => state.entries.set('a', value),
+    list: (state: State, value: object) => state.log.push(value),
+    cell: (state: State, value: object) => (state.one.value = value),
+  };
+
+  it.each(Object.entries(stores))('is rejected for a %s, or warns once', async (_, store) => {
+    const slip = (state: State) => {
+      const value = { inner: { cents: 0 } };
+      store(state, value);
+      value.inner.cents++;
+    };
+    const [strict, lenient] = [await open(true), await open(false)];
+    await rejects(strict.run(slip), 'read-only', 'after storing it');
+    expect(
+      await strict.run(({ entries, log, one }) => entries.size + log.length + Number(one.value)),
+    ).toBe(0);
+    for (const _ of numbers(3)) await lenient.run(slip);
+    expect(lenient.texts()).toEqual([expect.stringContaining('after storing it')]);
+  });
+
+  it('is accepted if the object is set again, or its entry is replaced or deleted', async () => {
+    const t = await open(true);
+    await t.run(({ entries }) => {
+      const [scratch, replaced, deleted] = [{ n: 0 }, { n: 0 }, { n: 0 }];
+      for (; scratch.n < 3; ) entries.set(++scratch.n, scratch);
+      entries.set('a', replaced).set('a', null).set('b', deleted).delete('b');
+      replaced.n = deleted.n = 1;
+    });
+    expect(await t.run(({ entries }) => entries.get(2))).toEqual({ n: 2 });
+  });
+
+  it('is found by sampling if it begins late', async () => {
+    const t = await open(false);
+    const change = (by: number) => (state: State) => {
+      const value = { n: 0 };
+      state.entries.set('a', value);
+      value.n += by;
+    };
+    await Promise.all(numbers(200).map((at) => t.run(change(Number(at >= 100)))));
+    expect(t.texts()).toHaveLength(1);
+  });
+});
+
+describe('range()', () => {
+  it.each([{ prefx: 'a' }, { prefix: 7 }, 'a'])('notices the options %o', async (options) => {
+    const [strict, lenient] = [await open(true), await open(false)];
+    await rejects(strict.queries.range(options), 'invalid-config', 'entries');
+    const caught = strict.run(({ entries }) => {
+      try {
+        entries.range(options as never).next();
+      } catch {}
+    });
+    await rejects(caught, 'invalid-config');
+    await lenient.run(({ entries }) => void entries.set('b', 1));
+    for (const _ of numbers(2)) expect(await lenient.queries.range(options)).toEqual(['b']);
+    expect(lenient.texts()).toEqual([expect.stringContaining('invalid option')]);
+  });
+
+  it('selects the keys with a prefix, within the other options', async () => {
+    const t = await open(true);
+    const text = fc.string({ unit: fc.constantFrom('a', 'b', '\0', '\uffff'), maxLength: 2 });
+    const deepest = numbers(7).reduce<Key>((inner) => [inner], 'a');
+    const part = fc.oneof(fc.constantFrom<Key>('a', 'aa', 1, ['a'], deepest));
+    const prefix = fc.oneof(text, fc.array(part, { maxLength: 2 }));
+    const key = fc.oneof(prefix, fc.constantFrom<Key>(1, true, new Uint8Array(0)));
+    await t.run(({ entries }) => {
+      for (const each of fc.sample(key, { numRuns: 500, seed: 1 })) entries.set(each, null);
+    });
+    const keys = await t.queries.range({});
+    const startsWith = (each: Key, start: string | Key[]) =>
+      typeof start === 'string'
+        ? typeof each === 'string' && each.startsWith(start)
+        : Array.isArray(each) && compareKeys(each.slice(0, start.length), start) === 0;
+    const ranges = fc.record(
+      { prefix, from: key, to: key, reverse: fc.boolean(), limit: fc.nat(9) },
+      { requiredKeys: ['prefix'] },
+    );
+    for (const range of fc.sample(ranges, { numRuns: 300, seed: 1 })) {
+      const found = keys.filter(
+        (each) =>
+          startsWith(each, range.prefix!) &&
+          (range.from === undefined || compareKeys(each, range.from) >= 0) &&
+          (range.to === undefined || compareKeys(each, range.to) < 0),
+      );
+      const expected = (range.reverse ? found.reverse() : found).slice(0, range.limit);
+      expect(await t.queries.range(range)).toEqual(expected);
+    }
+  });
+});
+
+it('warns about `prefix` in a Raft group, which ignores it and `strict`', () => {
+  const warnings = captureWarnings();
+  const group = machine({
+    strict: true,
+    state: { entries: orderedMap<string, number>() },
+    commands: { fill: ({ entries }) => void entries.set('a', 1).set('b', 2) },
+    queries: { count: ({ entries }) => [...entries.range({ prefix: 'a' })].length },
+  }).create();
+  group.apply(
+    group.encode('fill', undefined) as Uint8Array,
+    { index: 1, term: 1, timeMs: 0 } as never,
+  );
+  expect([group.ask('count', undefined), warnings]).toEqual([
+    2,
+    [expect.stringContaining('`prefix`')],
+  ]);
+});
+
+describe('a bug in a command', () => {
+  const bug = (state: State) => (state.entries.get('missing') as { cents: number }).cents;
+
+  it('is logged once with its stack, and is a Refusal only without strict', async () => {
+    const [strict, lenient] = [await open(true), await open(false)];
+    for (const _ of numbers(2)) {
+      await expect(strict.run(bug)).rejects.toBeInstanceOf(TypeError);
+      await expect(lenient.run(bug)).rejects.toMatchObject({
+        name: 'Refusal',
+        code: 'command-failed',
+      });
+    }
+    const err = expect.objectContaining({ stack: expect.stringContaining('slips.test') });
+    for (const t of [strict, lenient])
+      expect(t.logged()).toEqual([{ err, machine: 'shop', command: 'run' }]);
+  });
+
+  it('is no Refusal in a strict machine if it throws text or is asynchronous', async () => {
+    const t = await open(true);
+    const raise = (error: unknown) => () => {
+      throw error;
+    };
+    await expect(t.run(raise(new Refusal('taken', 'no')))).rejects.toBeInstanceOf(Refusal);
+    expect(t.logged()).toEqual([]);
+    for (const script of [raise('text'), async () => {}]) {
+      const error = await t.run(script).catch((thrown) => thrown);
+      expect([error instanceof Error, error instanceof Refusal]).toEqual([true, false]);
+    }
+  });
+});
+
+it('warns about a change of shape, even in a strict machine, unless the field is retired or empty', async () => {
+  const t = rig();
+  const before = machine({
+    state: { seats: map(), empty: map(), limits: { user: { max: 1 } }, theme: cell({ a: 1 }) },
+    commands: { book: ({ seats, empty }) => void [seats.set(7, 'ada'), empty.set(1, 1).delete(1)] },
+  });
+  await (await t.other.machine('theatre', before)).commands.book();
+  const warningsOf = async (state: Record<string, unknown>, retired: string[] = []) => {
+    const definition = machine({ strict: true, state, retired, commands: {} });
+    for (const _ of numbers(2)) await t.store.machine('theatre', definition);
+    return t.cluster.lines.splice(0).map(({ text }) => text);
+  };
+  const { seats, empty, ...others } = before.state;
+  expect(await warningsOf({ ...others, bookings: seats })).toEqual([
+    expect.stringContaining('field seats has'),
+  ]);
+  expect(await warningsOf(others, ['seats'])).toEqual([]);
+  expect(
+    await warningsOf({ seats, limits: { user: { max: 2, min: 0 } }, theme: cell({ a: 1, b: 2 }) }),
+  ).toEqual([expect.stringContaining('limits.user.min'), expect.stringContaining('theme.b')]);
+});
