@@ -165,6 +165,13 @@ export type { Job, RunRecord } from './store/schedules/jobs.ts';
 export type { ScheduledRun, ScheduleOptions } from './store/schedules/options.ts';
 export type { Schedule } from './store/schedules/schedule.ts';
 export type { Store, StoreOptions } from './store/store.ts';
+export type {
+  ListSchedulesOptions,
+  PutScheduleOptions,
+  ScheduledItemOptions,
+  StoredSchedule,
+} from './store/stored-schedules/options.ts';
+export type { Schedules } from './store/stored-schedules/schedules.ts';
 export type { StrictMethods, StrictStore } from './store/strict-store.ts';
 export type {
   Message,

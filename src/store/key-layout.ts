@@ -16,6 +16,7 @@
  * | `quorate/schedule/NAME` | the job's progress; `quorate/schedule-lead/NAME/…` as for locks |
  * | `quorate/schedule-run/NAME/TIME` | the result of the run for that time; the last 100 |
  * | `quorate/schedule-request/NAME` | empty; exists while a manual run waits to start |
+ * | `quorate/stored-schedule/NAME/…` | a queue's schedules; see `stored-schedules/table.ts` |
  * | `quorate/queue/NAME/waiting/DUE-ID` | a line of JSON about the item, then the item |
  * | `quorate/queue/NAME/failed/DUE-ID` | the same for dead-lettered items |
  * | `quorate/queue/NAME/worker/…` | the id of the item that a worker has claimed |
@@ -57,6 +58,7 @@ export type NamedKind =
   | 'schedule-lead'
   | 'schedule-request'
   | 'schedule-run'
+  | 'stored-schedule'
   | 'cache'
   | 'counter'
   | 'limit'

@@ -9,6 +9,7 @@ import type { Core } from './runtime/core.ts';
 import type { CallOptions } from './runtime/options.ts';
 import { type Job, jobsOf } from './schedules/jobs.ts';
 import { slicedRegistry } from './sliced-registry.ts';
+import { ScheduleTable } from './stored-schedules/table.ts';
 
 type Sample = readonly [labels: Record<string, string>, value: number];
 type Add<Subject> = (
@@ -57,6 +58,26 @@ export function storeRegistry(core: Core): Registry {
     'Items that wait for a worker with a higher version, or with a patch.',
     ['queue'],
     ({ name, awaitingCode = 0 }) => [[{ queue: name }, awaitingCode]],
+  );
+  const ofOverdue = source(core, registry, (options) =>
+    Promise.all(
+      Array.from(core.scheduledQueues, async (queue) => ({
+        queue,
+        ...(await new ScheduleTable(core, queue).overdue(options)),
+      })),
+    ),
+  );
+  ofOverdue(
+    'queue_schedules_overdue',
+    'Stored schedules whose due time has passed without a push.',
+    ['queue'],
+    ({ queue, count }) => [[{ queue }, count]],
+  );
+  ofOverdue(
+    'queue_schedules_overdue_seconds',
+    'How long the earliest of them has been due.',
+    ['queue'],
+    ({ queue, ageMs }) => [[{ queue }, ageMs / 1000]],
   );
   const ofFailures = source(core, registry, async () => [...core.failedAttempts]);
   ofFailures(

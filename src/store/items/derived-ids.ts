@@ -41,7 +41,10 @@ const derivedForm = /^\d{15}-[0-9a-f]{24}/;
 export const isDerived = (incarnation: string): boolean => derivedForm.test(incarnation);
 
 /** Undefined if there is nothing to derive it from. */
-export function derivedId(origin: Origin | undefined, ...more: Origin['path']): string | undefined {
+export function derivedId(
+  origin: Pick<Origin, 'timeMs' | 'path'> | undefined,
+  ...more: Origin['path']
+): string | undefined {
   const hash = origin && idHash.sha256Hex?.(stringifyJson([...origin.path, ...more]));
   return hash && placeAt(origin!.timeMs, hash.slice(0, hashDigits));
 }

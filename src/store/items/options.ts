@@ -74,6 +74,8 @@ export interface QueueOptions {
   readonly keepCompleted?: Retention;
   /** Retention of failed items. Default: until they are retried or discarded. */
   readonly keepFailed?: Retention;
+  /** Enables `queue.schedules`, whose items this object's workers then push. Default false. */
+  readonly schedules?: boolean;
 }
 
 /** Options of one item. */
@@ -145,6 +147,7 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   rateLimit: true,
   keepCompleted: true,
   keepFailed: true,
+  schedules: true,
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
   delayMs: true,
@@ -169,6 +172,7 @@ export interface QueueConfig {
   readonly jitter: number;
   readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
+  readonly hasSchedules: boolean;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
   /**
@@ -227,6 +231,7 @@ export function queueConfigOf(
     jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
     pushIds: leniently('pushIds', options.pushIds, pushIdsOf),
     abandonAfterMs: leniently('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
+    hasSchedules: leniently('schedules', options.schedules, flagOf) ?? false,
     areSettingsConverted: given.every(([name]) => isConverted(name, options)),
     settings: given.length === 0 ? undefined : Object.fromEntries(given),
   };
@@ -311,6 +316,7 @@ const expected: Readonly<Record<string, string>> = {
   crashes: 'an integer from 0, or Infinity',
   version: `an integer from 0 to ${versionMax}`,
   versionTimeoutMs: 'a number from 0, or Infinity',
+  schedules: 'true or false',
   onStarted: 'a function',
   onCompleted: 'a function',
   onAttemptFailed: 'a function',
@@ -425,8 +431,12 @@ export function retryMsOf(_: string, given: number): number {
 
 /** Undefined stands for the queue's retention. */
 export function keepOf(name: string, given: boolean): false | undefined {
+  return flagOf(name, given) ? undefined : false;
+}
+
+export function flagOf(name: string, given: boolean): boolean {
   if (typeof given !== 'boolean') throw wrongValue(name, given, 'true or false');
-  return given ? undefined : false;
+  return given;
 }
 
 export function functionOf<Given>(name: string, given: Given): Given {

@@ -69,6 +69,8 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { Schedules } from '../stored-schedules/schedules.ts';
+import { runSchedules } from '../stored-schedules/waker.ts';
 import { tracePush } from '../tracing.ts';
 import { describeEvent } from './describe-event.ts';
 import { hooksOf, runHook, subscribe } from './hooks.ts';
@@ -116,6 +118,7 @@ export class Queue<Value, Given = Value> {
   readonly #format: Format<Value, Given>;
   readonly #settings: StoredSettings;
   readonly #leniently: OptionReader;
+  #schedules: Schedules<Value, Given> | undefined;
 
   /** Use `Store.queue`. */
   constructor(
@@ -141,6 +144,13 @@ export class Queue<Value, Given = Value> {
       format: this.#format,
     };
     this.#settings = new StoredSettings(this.#context);
+    if (config.hasSchedules) core.scheduledQueues.add(name);
+  }
+
+  /** The queue's stored schedules. @throws QuorateError `invalid-config` without the option `schedules` */
+  get schedules(): Schedules<Value, Given> {
+    this.#schedules ??= new Schedules(this.#context, this.#format);
+    return this.#schedules;
   }
 
   /** Adds an item. @returns its id @throws QuorateError `item-exists` with `ifExists: 'throw'` */
@@ -244,7 +254,11 @@ export class Queue<Value, Given = Value> {
         );
       }
       await core.tasks.run(() =>
-        Promise.all([worker.run(), ...hooks.map((hook) => runHook(this.#context, hook, shared))]),
+        Promise.all([
+          worker.run(),
+          ...hooks.map((hook) => runHook(this.#context, hook, shared)),
+          this.#context.hasSchedules && runSchedules(this.#context, quit),
+        ]),
       );
     } catch (error) {
       if (!quit.aborted || !(hasCode(error, 'closing') || hasCode(error, 'aborted'))) throw error;

@@ -114,6 +114,16 @@ const classes = {
       sendOrStart: (flow) => flow.sendOrStart('a', 'event', 1, { start: 1 }),
     },
   }),
+  Schedules: methods({
+    open: (store) => store.queue('other', json(), { schedules: true }).schedules,
+    effects: {
+      put: (schedules) => schedules.put('a', 1, { everyMs: 1_000 }),
+      pause: (schedules) => schedules.pause('a'),
+      resume: (schedules) => schedules.resume('a'),
+      delete: (schedules) => schedules.delete('a'),
+    },
+    reads: { get: (schedules) => schedules.get('a'), list: (schedules) => first(schedules.list()) },
+  }),
   Setting: methods({
     open: (store) => store.setting('s', json(), { initial: 1 }),
     effects: { set: (setting) => setting.set(2) },

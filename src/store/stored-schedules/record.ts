@@ -1,0 +1,113 @@
+/**
+ * A stored schedule's record, and its transitions as pure functions. A schedule is active if it has a next
+ * time, and otherwise paused or ended. Its due times only move forward, whatever the callers' clocks say.
+ * The stored layout must stay compatible.
+ */
+import { stringifyJson } from '../../base/json.ts';
+import type { ItemOptions } from '../items/options.ts';
+import { lateMsMax } from '../schedules/due-times.ts';
+import { Timetable } from '../schedules/timetable.ts';
+
+/** What decides the due times: `cron` with its `timeZone`, or `everyMs`. */
+export interface Timing {
+  readonly cron?: string;
+  readonly timeZone?: string;
+  readonly everyMs?: number;
+  readonly startMs: number | undefined;
+}
+
+/** What `put()` replaces. */
+export interface Settings {
+  readonly timing: Timing;
+  readonly endMs: number | undefined;
+  readonly limit: number | undefined;
+  readonly overlap: boolean;
+  readonly missed: 'latest' | 'none';
+  readonly item: ItemOptions;
+  /** The queue's `version` in the code that wrote the payload. Each item carries it. */
+  readonly version?: number | undefined;
+}
+
+export interface ScheduleRecord {
+  readonly settings: Settings;
+  /** When the timing was set. The counts start then. */
+  readonly sinceMs: number;
+  readonly pushed: number;
+  readonly skipped: number;
+  readonly paused?: true | undefined;
+  readonly nextMs?: number | undefined;
+  /** The latest due time that was pushed or skipped. */
+  readonly lastMs?: number | undefined;
+  readonly lastItemId?: string | undefined;
+}
+
+type Times = Pick<Timetable, 'next' | 'latest'>;
+
+/** Parsing a pattern and its time zone costs more than the rest of a push. */
+const timetables = new Map<string, Timetable>();
+const timetablesMax = 128;
+
+/** @throws QuorateError `invalid-config` */
+export function timesOf({ cron, timeZone, everyMs, startMs }: Timing, sinceMs: number): Times {
+  if (everyMs !== undefined) {
+    const originMs = startMs ?? sinceMs;
+    const floor = (ms: number) => originMs + Math.floor((ms - originMs) / everyMs) * everyMs;
+    return { next: (afterMs) => floor(afterMs) + everyMs, latest: (_, untilMs) => floor(untilMs) };
+  }
+  const key = `${timeZone}\n${cron}`;
+  const timetable = timetables.get(key) ?? new Timetable(cron!, timeZone!);
+  if (timetables.size === timetablesMax) timetables.clear();
+  timetables.set(key, timetable);
+  return timetable;
+}
+
+/** With unchanged timing, the next time stays even if it is overdue. A pause always stays. */
+export function afterPut(
+  old: ScheduleRecord | undefined,
+  settings: Settings,
+  nowMs: number,
+): ScheduleRecord {
+  if (old === undefined || stringifyJson(old.settings.timing) !== stringifyJson(settings.timing))
+    return continued({ ...old, settings, sinceMs: nowMs, pushed: 0, skipped: 0 }, nowMs);
+  const record = { ...old, settings };
+  return old.nextMs === undefined ? continued(record, nowMs) : withNext(record, old.nextMs);
+}
+
+export function afterPause(old: ScheduleRecord): ScheduleRecord {
+  return { ...old, paused: true, nextMs: undefined };
+}
+
+export function afterResume(old: ScheduleRecord, nowMs: number): ScheduleRecord {
+  return old.paused ? continued({ ...old, paused: undefined }, nowMs) : old;
+}
+
+/** Handles the latest due time of a record that is due. If that pushes an item, `pushed` grows. */
+export function afterDue(
+  old: ScheduleRecord,
+  { id, nowMs, isBusy }: { readonly id: string; readonly nowMs: number; readonly isBusy: boolean },
+): ScheduleRecord {
+  const { timing, endMs = nowMs, missed } = old.settings;
+  const times = timesOf(timing, old.sinceMs);
+  const untilMs = Math.min(nowMs, endMs);
+  const followingMs = times.next(old.nextMs!);
+  const isLatest = followingMs === undefined || followingMs > untilMs;
+  const lastMs = isLatest ? old.nextMs! : times.latest(followingMs, untilMs);
+  const nextMs = isLatest ? followingMs : times.next(lastMs);
+  if (missed === 'none' && nowMs - lastMs > lateMsMax) return withNext({ ...old, lastMs }, nextMs);
+  if (isBusy) return withNext({ ...old, lastMs, skipped: old.skipped + 1 }, nextMs);
+  const lastItemId = `${id}@${new Date(lastMs).toISOString()}`;
+  return withNext({ ...old, lastMs, lastItemId, pushed: old.pushed + 1 }, nextMs);
+}
+
+/** Goes on from now. */
+function continued(record: ScheduleRecord, nowMs: number): ScheduleRecord {
+  const { settings, sinceMs, lastMs = 0 } = record;
+  const afterMs = Math.max(nowMs, lastMs, (settings.timing.startMs ?? 0) - 1);
+  return withNext(record, timesOf(settings.timing, sinceMs).next(afterMs));
+}
+
+function withNext(record: ScheduleRecord, nextMs: number | undefined): ScheduleRecord {
+  const { endMs = Infinity, limit = Infinity } = record.settings;
+  const hasEnded = nextMs === undefined || nextMs > endMs || record.pushed >= limit;
+  return { ...record, nextMs: record.paused || hasEnded ? undefined : nextMs };
+}

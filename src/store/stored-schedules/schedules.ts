@@ -1,0 +1,163 @@
+/** `queue.schedules`: schedules that are data, each of which pushes an item to its queue at its times. */
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { checkNumber } from '../check-number.ts';
+import { idText } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import { escaped, keyBytes } from '../key-layout.ts';
+import { decoded, encodeValue, type Format } from '../keys/formats.ts';
+import { type CallOptions, callOptionNames, type WriteOptions } from '../runtime/options.ts';
+import {
+  type ListSchedulesOptions,
+  type PutScheduleOptions,
+  type StoredSchedule,
+  settingsOf,
+} from './options.ts';
+import { afterPause, afterPut, afterResume } from './record.ts';
+import { ScheduleTable, type Stored } from './table.ts';
+
+/** An item's id adds the time, and may have 1,024 bytes. */
+const idBytesMax = 900;
+/** Each due time writes the payload to the history again. */
+const payloadBytesMax = 4_096;
+const pageSchedules = 200;
+
+/** The stored schedules of a queue. They push items as long as any instance has a worker on it. */
+export class Schedules<Value, Given = Value> {
+  readonly #context: QueueContext<Value>;
+  readonly #format: Format<Value, Given>;
+  readonly #table: ScheduleTable;
+
+  /** Use `Queue.schedules`. @internal */
+  constructor(context: QueueContext<Value>, format: Format<Value, Given>) {
+    if (!context.hasSchedules)
+      throw new QuorateError(
+        'invalid-config',
+        `queue "${context.name}" has no schedules: open it with \`schedules: true\`, also wherever its workers run`,
+      );
+    this.#context = context;
+    this.#format = format;
+    this.#table = new ScheduleTable(context.core, context.name);
+  }
+
+  /**
+   * Creates or replaces a schedule. Unless `cron`, `timeZone`, `everyMs` or `startAt` changes, it keeps its
+   * next time, so every instance may call this at startup. A paused schedule stays paused.
+   *
+   * @param id up to 900 bytes. Each item's id is this, `@`, and its due time in ISO format.
+   * @param value the payload of each item, up to 4 KiB
+   * @throws QuorateError `invalid-config`, `invalid-name`, `value-too-large`, `native-store-required`
+   */
+  async put(id: string, value: Given, options: PutScheduleOptions): Promise<void> {
+    const { core, newerPolicy } = this.#context;
+    if (core.guard.isInCommand) return core.guard.dropCall();
+    const settings = { ...settingsOf(options), version: newerPolicy.version };
+    const { signal, timeoutMs, holding } = options;
+    const body = await encodeValue(this.#format, value);
+    if (body.length > payloadBytesMax)
+      throw new QuorateError(
+        'value-too-large',
+        `the payload of a schedule has ${body.length} bytes, and may have ${payloadBytesMax}: store the rest in a key`,
+      );
+    await core.executor.cluster.require('item-traits', 'stored schedules', { signal, timeoutMs });
+    await this.#change(id, { signal, timeoutMs, holding }, (old, nowMs) => ({
+      record: afterPut(old?.record, settings, nowMs),
+      body,
+    }));
+  }
+
+  /** The schedule, or undefined if there is none with this id. */
+  async get(id: string, options: CallOptions = {}): Promise<StoredSchedule<Value> | undefined> {
+    const key = scheduleIdOf(id);
+    const entry = await this.#table.records.entry(key, options);
+    return entry && this.#describe(key, entry.value);
+  }
+
+  /** The schedules in the order of their ids. Pages are read as they are needed. */
+  async *list(options: ListSchedulesOptions = {}): AsyncGenerator<StoredSchedule<Value>, void> {
+    const names = { ...callOptionNames, prefix: true, after: true, limit: true } as const;
+    checkOptionsStrictly(options, names);
+    const { prefix = '', limit = Infinity, signal, timeoutMs } = options;
+    checkNumber('limit', limit);
+    let { after } = options;
+    // Not one snapshot, whose revision could be compacted under a slow consumer.
+    for (let left = Math.floor(limit); left > 0; left -= pageSchedules) {
+      const range = { prefix, after, limit: Math.min(left, pageSchedules) };
+      const page = await this.#table.page(range, { signal, timeoutMs });
+      for (const { key, value } of page) yield await this.#describe(key, value);
+      if (page.length < pageSchedules) return;
+      after = page.at(-1)!.key;
+    }
+  }
+
+  /** Stops pushing until `resume()`. Items that were pushed stay. @returns whether the schedule exists */
+  pause(id: string, options: WriteOptions = {}): Promise<boolean> {
+    return this.#change(id, options, (old) => old && { ...old, record: afterPause(old.record) });
+  }
+
+  /** Undoes `pause()`, and goes on with the first time from now. @returns whether the schedule exists */
+  resume(id: string, options: WriteOptions = {}): Promise<boolean> {
+    return this.#change(
+      id,
+      options,
+      (old, nowMs) => old && { ...old, record: afterResume(old.record, nowMs) },
+    );
+  }
+
+  /** Deletes a schedule, also in a full store. Items that were pushed stay. @returns whether it existed */
+  delete(id: string, options: WriteOptions = {}): Promise<boolean> {
+    return this.#change(id, options, () => undefined);
+  }
+
+  async #change(
+    given: string,
+    options: WriteOptions,
+    edit: (old: Stored | undefined, nowMs: number) => Stored | undefined,
+  ): Promise<boolean> {
+    const id = scheduleIdOf(given);
+    return this.#table.records.transaction(async (txn) => {
+      const old = await txn.get(id);
+      this.#table.replace(txn, id, old, edit(old, Math.floor(this.#context.core.clock.wallMs())));
+      return old !== undefined;
+    }, options);
+  }
+
+  async #describe(id: string, { record, body }: Stored): Promise<StoredSchedule<Value>> {
+    const { core, name } = this.#context;
+    const { timing, endMs, limit, overlap, missed, item } = record.settings;
+    const value = await decoded(this.#format, id, body).catch((err: unknown) => {
+      core.logger.debug({ err, queue: name }, 'a schedule is listed without its payload');
+      return undefined;
+    });
+    return {
+      id,
+      value,
+      cron: timing.cron,
+      timeZone: timing.timeZone,
+      everyMs: timing.everyMs,
+      startAt: dateOf(timing.startMs),
+      endAt: dateOf(endMs),
+      limit,
+      overlap,
+      missed,
+      ...item,
+      paused: record.paused === true,
+      nextAt: dateOf(record.nextMs),
+      lastAt: dateOf(record.lastMs),
+      lastItemId: record.lastItemId,
+      pushed: record.pushed,
+      skipped: record.skipped,
+    };
+  }
+}
+
+const dateOf = (timeMs: number | undefined): Date | undefined =>
+  timeMs === undefined ? undefined : new Date(timeMs);
+
+/** @throws QuorateError `invalid-name` */
+function scheduleIdOf(given: string): string {
+  const id = idText(given);
+  escaped(id);
+  if (keyBytes(id).length <= idBytesMax) return id;
+  throw new QuorateError('invalid-name', `a schedule's id has more than ${idBytesMax} bytes`);
+}

@@ -1,0 +1,134 @@
+/**
+ * Pushes the items of a queue's schedules when they are due. The queue's workers elect one of them for
+ * that, only to save work: firing a schedule early, twice or concurrently is harmless.
+ */
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { getItem } from '../../primitives/queue/inspect.ts';
+import { isFinished } from '../../primitives/queue/queue-state.ts';
+import { derivedId } from '../items/derived-ids.ts';
+import { strictly } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import { wireName } from '../key-layout.ts';
+import { changesOf } from '../keys/changes.ts';
+import type { PreparedPush } from '../keys/write-buffer.ts';
+import { campaign } from '../locks/lead.ts';
+import { describePush } from '../queues/push-args.ts';
+import { hasCode } from '../runtime/failures.ts';
+import { afterDue, type ScheduleRecord } from './record.ts';
+import { type Due, ScheduleTable, type Stored } from './table.ts';
+
+/** Few enough that other calls never queue behind many of them. */
+const firedAtOnce = 32;
+/** Timers do not follow the wall clock, so a long wait reads it again at this interval. */
+const recheckMs = 30_000;
+
+/** Resolves once `quit` has fired, and another worker can take over. */
+export async function runSchedules(context: QueueContext, quit: CancelSignal): Promise<void> {
+  const { core, name } = context;
+  const table = new ScheduleTable(core, name);
+  const task = { action: 'push scheduled items', fields: { queue: name }, signal: quit };
+  await core.client.persist(task, async () => {
+    const held = await campaign(core, table.leadKey, quit);
+    try {
+      await new Waker(context, table, held.signal).run();
+    } finally {
+      await held.release();
+    }
+  });
+}
+
+class Waker {
+  readonly #context: QueueContext;
+  readonly #table: ScheduleTable;
+  readonly #signal: AbortSignal;
+  /** Fires when the index has changed since the current scan began. */
+  #changed = new CancelController();
+
+  constructor(context: QueueContext, table: ScheduleTable, signal: AbortSignal) {
+    this.#context = context;
+    this.#table = table;
+    this.#signal = signal;
+  }
+
+  /** Rejects once the signal has fired, or if a request fails. */
+  async run(): Promise<void> {
+    const { revision } = await this.#table.overdue({ signal: this.#signal });
+    whenFired([this.#signal], () => this.#changed.fire(undefined));
+    await Promise.race([this.#watchIndex(revision), this.#fireOnTime()]);
+  }
+
+  async #watchIndex(after: number): Promise<void> {
+    const { client } = this.#context.core;
+    const changes = changesOf(client, this.#table.indexRange, { signal: this.#signal, after });
+    for await (const { type } of changes) if (type === 'put') this.#changed.fire(undefined);
+  }
+
+  async #fireOnTime(): Promise<never> {
+    const { client, clock } = this.#context.core;
+    for (;;) {
+      this.#changed = new CancelController();
+      const nextMs = await this.#fireAllDue();
+      while (clock.wallMs() < nextMs && !this.#changed.aborted)
+        await client.rest(Math.min(nextMs - clock.wallMs(), recheckMs), this.#changed);
+    }
+  }
+
+  /** Scans the index once, so that an entry that stays blocks no other. Returns the next due time. */
+  async #fireAllDue(): Promise<number> {
+    const { clock } = this.#context.core;
+    for (let after: Due | undefined; ; ) {
+      const entries = await this.#table.upcoming(firedAtOnce, after, { signal: this.#signal });
+      const nowMs = clock.wallMs();
+      const due = entries.filter(({ timeMs }) => timeMs <= nowMs);
+      await Promise.all(
+        due.map((each) => this.#fire(each).catch((error) => this.#skipInvalid(each, error))),
+      );
+      if (due.length < firedAtOnce) return entries[due.length]?.timeMs ?? Infinity;
+      after = due.at(-1);
+    }
+  }
+
+  /** Such as one with a time zone that this process's Node lacks. It stays overdue. */
+  #skipInvalid({ id }: Due, error: unknown): void {
+    if (!hasCode(error, 'invalid-input') && !hasCode(error, 'invalid-config')) throw error;
+    const { core, name } = this.#context;
+    core.client.report({ action: 'read a stored schedule', fields: { queue: name, id } }, error);
+  }
+
+  #fire(due: Due): Promise<void> {
+    const { id, timeMs } = due;
+    const table = this.#table;
+    return table.records.transaction(
+      async (txn) => {
+        const old = await txn.get(id);
+        if (old?.record.nextMs !== timeMs) return table.unindex(txn, due);
+        const isBusy = await this.#isBusy(old.record);
+        const nowMs = Math.floor(this.#context.core.clock.wallMs());
+        const next = { ...old, record: afterDue(old.record, { id, nowMs, isBusy }) };
+        table.replace(txn, id, old, next);
+        if (next.record.pushed > old.record.pushed)
+          txn.push({ prepare: () => this.#itemOf(next) }, undefined);
+      },
+      { signal: this.#signal },
+    );
+  }
+
+  async #isBusy({ settings, lastItemId }: ScheduleRecord): Promise<boolean> {
+    if (settings.overlap || lastItemId === undefined) return false;
+    const { core, queue } = this.#context;
+    const args = { queue, id: wireName(lastItemId) };
+    const { value: item } = await core.executor.run(getItem, args, { signal: this.#signal });
+    return item !== null && !isFinished(item.state);
+  }
+
+  #itemOf({ record: { settings, lastMs, lastItemId }, body }: Stored): PreparedPush {
+    const context = { ...this.#context, newerPolicy: { version: settings.version } };
+    const { id, push } = describePush(context, { ...settings.item, id: lastItemId! }, strictly);
+    // If a recovery repeats this push, the item's steps get the same idempotency keys.
+    const incarnation = derivedId({
+      timeMs: lastMs!,
+      path: ['stored-schedule', push.queue, push.id],
+    });
+    return { id, push: Object.assign(push, { incarnation, trace: undefined }), body };
+  }
+}
