@@ -6,6 +6,7 @@ export const sizedFiles = [
   'test/cluster/deploys/seeds.ci.test.ts',
   'test/cluster/deploys/store-machines.ci.test.ts',
   'test/compat/cluster.ci.test.ts',
+  'test/compat/generated-programs.ci.test.ts',
   'test/compat/rollback.ci.test.ts',
   'test/compat/upgrade.ci.test.ts',
   'test/console/demo.ci.test.ts',

@@ -94,8 +94,8 @@ export function applyChanges(
   }
   for (let at = 0; at < messages.length; at++)
     appendMessage(native(view, 'topics'), messages[at]!, blobs[puts.length + pushes.length + at]!);
-  for (const send of sends) send.send();
-  if (split !== undefined) deliverEvents(view, split.plain);
+  for (const send of sends) send.send(view.has('yielding-events') ? 'yielding' : 'kept');
+  if (split !== undefined) deliverEvents(view, split.plain, 'plain');
 }
 
 /** Only the access checks of {@link applyChanges}. */

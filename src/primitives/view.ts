@@ -59,6 +59,16 @@ interface CommonView {
   attach(bytes: Uint8Array): number;
 }
 
+export type DropReason = 'cancelled' | 'keep-failed' | 'inbox-full';
+
+/** Events that a command has dropped on purpose. See `workflow/yielding-events.ts`. */
+export interface Drop {
+  readonly queue: ByteString;
+  readonly id: ByteString;
+  readonly count: number;
+  readonly reason: DropReason;
+}
+
 /** The view inside the state machine. */
 export interface NativeView extends CommonView {
   /** The latest time during which the whole cluster was stopped. */
@@ -94,6 +104,8 @@ export interface NativeView extends CommonView {
   unlockFast(key: ByteString, token: number): boolean;
   /** Re-evaluates the queries that wait on a channel. */
   notify(channel: string): void;
+  /** Lets the leader log it. It changes no state. */
+  reportDrop(drop: Drop): void;
 }
 
 export interface ScanOptions {

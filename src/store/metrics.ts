@@ -59,6 +59,12 @@ export function storeRegistry(core: Core): Registry {
     ['queue'],
     ({ name, awaitingCode = 0 }) => [[{ queue: name }, awaitingCode]],
   );
+  ofQueues(
+    'workflow_dropped_events_total',
+    'Unread events of the send-or-start transaction that gave way to a cancellation, keepFailed or newer events.',
+    ['queue'],
+    ({ name, droppedEvents }) => (droppedEvents ? [[{ queue: name }, droppedEvents]] : []),
+  );
   const ofOverdue = source(core, registry, (options) =>
     Promise.all(
       Array.from(core.scheduledQueues, async (queue) => ({

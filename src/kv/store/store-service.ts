@@ -30,6 +30,7 @@ import { listItems } from '../../primitives/queue/inspect.ts';
 import type { CallOptions } from '../api.ts';
 import type { KvMachine } from '../machine.ts';
 import { ClusterClock } from './cluster-clock.ts';
+import { DropLog } from './drop-log.ts';
 import { LongPolls, type Poll } from './long-polls.ts';
 import { addAgain, WaitSessions } from './wait-sessions.ts';
 
@@ -100,6 +101,10 @@ export class StoreService {
     this.#sessions = new WaitSessions(clock, this.#waitMsMax);
     machine.store.onBug = (err) =>
       logger.error({ err }, 'a store operation failed unexpectedly; please report this bug');
+    const drops = new DropLog(clock, logger);
+    machine.store.onDrop = (drop) => {
+      if (host.isLeader()) drops.add(drop);
+    };
     machine.store.onApplied = (notified) => {
       for (const channel of notified) this.#polls.notify(channel);
       this.#advance();

@@ -14,7 +14,7 @@ import { setExpiry } from '../key-expiry.ts';
 import { lockPrefix } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
-import type { Lifetime, NativeView } from '../view.ts';
+import type { Drop, Lifetime, NativeView } from '../view.ts';
 import { EntryBudget, keyChangeBytes, rangeScanBytes } from './entry-budget.ts';
 import { FastLocks, type Holder } from './fast-locks.ts';
 import { KeyCache } from './key-cache.ts';
@@ -50,6 +50,7 @@ export class MachineView implements NativeView {
   /** The binary values that the current call has added to the response. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
+  reportDrop: (drop: Drop) => void = () => {};
   /** The leases already authorized in this log entry. */
   readonly authorizedLeases = new Set<string>();
   /** Leases that are known to exist. It saves a storage read in each entry that uses a session. */

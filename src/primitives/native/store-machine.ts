@@ -14,6 +14,7 @@ import { sessionKeys } from '../queue/claims.ts';
 import { onSessionEnd } from '../queue/work.ts';
 import { rejectRecordKey } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
+import type { Drop } from '../view.ts';
 import { type AppliedBatch, BatchRunner } from './batch-runner.ts';
 import { sizeOf } from './entry-budget.ts';
 import { type FastLocks, promoteAfterMs } from './fast-locks.ts';
@@ -94,6 +95,8 @@ export class StoreMachine {
   onApplied: (notified: ReadonlySet<string>) => void = () => {};
   /** Called for an unexpected exception that does not stop the member. */
   onBug: (error: unknown) => void = () => {};
+  /** Called while a command drops events, on every member, and again if the log is replayed. */
+  onDrop: (drop: Drop) => void = () => {};
   readonly #state: KeyState;
   readonly #view: MachineView;
   readonly #batches: BatchRunner;
@@ -102,6 +105,7 @@ export class StoreMachine {
     this.#state = state;
     this.records = records;
     this.#view = new MachineView(state, records);
+    this.#view.reportDrop = (drop) => withAdditions(() => this.onDrop(drop));
     this.locks = this.#view.locks;
     this.#batches = new BatchRunner(this.#view, (error) => this.#tolerate(error));
   }

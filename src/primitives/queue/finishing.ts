@@ -8,14 +8,15 @@ import {
   startSuccessor,
   successorForEvents,
 } from '../workflow/next-run.ts';
+import { dropYielding } from '../workflow/yielding-events.ts';
 import { hasFailedByWaiting } from './lifecycle.ts';
 import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
 import type { FinishedState, QueueState, RecordItem } from './queue-state.ts';
-import { applyRetention, type Finished, retain, spareIfNeeded } from './retention.ts';
+import { applyRetention, retain, spareIfNeeded } from './retention.ts';
 import { takeSuccessor } from './successors.ts';
 import { mergeTickets } from './tickets.ts';
 
-interface Layout extends Runs, Finished {
+interface Layout extends Runs {
   sibling(name: string): Layout;
 }
 
@@ -41,8 +42,12 @@ export function finishItem(
   if (successor !== undefined && state === 'cancelled')
     item.tickets = mergeTickets(view, name, item, successor);
   if (state === 'cancelled') giveBackUnseen(layout, item);
+  // A parent's retry resumes an orphan, which then needs its events.
+  if (state === 'cancelled' && !item.isOrphan) dropYielding(layout, item, 'cancelled');
   // These come before the children are cancelled, because retention may then remove the item.
-  if (!spareIfNeeded(layout, item)) deleteStarter(layout, item);
+  const isSpared = spareIfNeeded(layout, item);
+  // A failed run needs its starter after a retry.
+  if (!isSpared && state !== 'failed') deleteStarter(layout, item);
   onItemFinished(layout, item);
   if (successor !== undefined) {
     if (state !== 'cancelled') startSuccessor(layout, item, successor);

@@ -25,6 +25,7 @@ export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'
   readonly awaitingCode?: number;
   /** The size of the retained completed items. Absent before release 0.8. */
   readonly completedBytes?: number;
+  readonly droppedEvents?: number;
 }
 
 /** An item with the index of its attached payload. */
@@ -56,7 +57,7 @@ export const queueStats = rule({
     authorizeQueue(view, 'read', queue);
     if (!view.native) return statsOfKeys(view, `${queuePrefix}${queue}/`);
     const layout = RecordLayout.of(view, queue);
-    const { counts, totals, settings, lanes = [], deferred = 0 } = layout.state;
+    const { counts, totals, settings, lanes = [], deferred = 0, droppedEvents } = layout.state;
     const awaitingCode = lanes.reduce((sum, { count }) => sum + count, deferred);
     const [oldest] = layout.entries('waiting', 1);
     const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
@@ -68,6 +69,7 @@ export const queueStats = rule({
       oldestAgeMs,
       completedBytes,
       ...(awaitingCode > 0 && { awaitingCode }),
+      ...(droppedEvents && { droppedEvents }),
     };
   },
 });

@@ -78,6 +78,8 @@ export interface QueueState {
   hasDropped?: boolean;
   /** How many of the finished items have `isSpared`. `retainedBytes` leaves those out. */
   spared?: Record<FinishedState, number>;
+  /** How many yielding events were ever dropped. */
+  droppedEvents?: number;
 }
 
 export interface Lane {
@@ -177,6 +179,10 @@ export interface RecordItem extends Item {
   hasSuccessor?: boolean | undefined;
   /** It has received an event of send-or-start. See `workflow/inbox.ts`. */
   hasStarter?: boolean | undefined;
+  /**
+   * Set if its latest kept event yields: whether all of them do, read or not. See `workflow/yielding-events.ts`.
+   */
+  eventMode?: 'yielding' | 'mixed' | undefined;
   /** It has finished, and retention must not delete it. It then has a separate index. */
   isSpared?: boolean | undefined;
   /** The id under which it ran, before the next run took that. Its step keys still use it. */

@@ -218,12 +218,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return item;
   }
 
-  /** Adds a finished item that retention must not delete. No hook runs for it. */
-  insertSpared(item: RecordItem, body: Uint8Array | undefined): void {
-    assert(isFinished(item.state), 'only a finished item is spared');
-    item.isSpared = true;
+  /** Adds an item that has finished under another id. No hook runs for it. */
+  insertFinished(item: RecordItem, body: Uint8Array | undefined): void {
+    assert(isFinished(item.state), 'only a finished item changes its id');
+    const queue = this.#edit();
     this.#tables[item.state].add(item, body);
-    this.#enter(this.#edit(), item, undefined);
+    this.#enter(queue, item, undefined);
+    if (!item.isSpared) queue.retainedBytes[item.state] += item.bytes;
   }
 
   next({ policy: { version } }: ClaimRequest): RecordItem | undefined {

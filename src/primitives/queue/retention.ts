@@ -1,8 +1,10 @@
 /** Which finished items a queue keeps. Those that hold work which nothing has handled are spared. */
+
 import { assert } from '../../base/assert.ts';
 import { leadingNumber } from '../byte-string.ts';
 import { keptEventsOf } from '../workflow/inbox.ts';
 import type { Items } from '../workflow/journal.ts';
+import { dropYielding } from '../workflow/yielding-events.ts';
 import { hasFailedByWaiting, needsOtherCode } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import {
@@ -30,7 +32,8 @@ export interface Finished extends Items {
 export function spareIfNeeded(items: Finished, item: RecordItem): boolean {
   if (!items.view.has('spared-items')) return false;
   assert(isFinished(item.state) && !item.isSpared, 'an item is spared once, after it has finished');
-  const mayHaveReadEvents = item.hasStarter || item.formerId !== undefined;
+  const hasHadKeptEvents = item.hasStarter || item.formerId !== undefined;
+  const mayHaveReadEvents = hasHadKeptEvents && item.eventMode !== 'yielding';
   const isNeeded =
     item.state === 'failed'
       ? mayHaveReadEvents || hasFailedByWaiting(item)
@@ -55,7 +58,10 @@ export function retain(
   if (isDropped) queue.hasDropped = true;
   const stored = () =>
     state === 'failed' ? items.failed(item.id) : items.completedOrCancelled(item.id);
-  if (isDropped && stored() === item) items.remove(item);
+  if (isDropped && stored() === item) {
+    if (state === 'failed') dropYielding(items, item, 'keep-failed');
+    items.remove(item);
+  }
   applyRetention(items, queue, state);
   const isGone = isDropped || (queue.counts[state] === 0 && hasOwnRetention(queue));
   if (isGone && !item.tickets && view.has('result-tickets') && ownerOf(name) === name)
@@ -83,6 +89,8 @@ export function applyRetention(items: Finished, queue: QueueState, state: Finish
     // A failed item may be from before release 0.7, or have received an event since it failed.
     const isUnchecked = state === 'failed' && items.view.has('spared-items');
     const item = isUnchecked ? items.at(state, oldest) : undefined;
-    if (item === undefined || !spareIfNeeded(items, item)) items.removeEntry(state, oldest);
+    if (item !== undefined && spareIfNeeded(items, item)) continue;
+    if (item !== undefined) dropYielding(items, item, 'keep-failed');
+    items.removeEntry(state, oldest);
   }
 }

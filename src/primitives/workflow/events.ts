@@ -13,6 +13,7 @@ import {
   endWait,
   eventsMax,
   eventsSizeMax,
+  firmEventsOf,
   firstWait,
   type Items,
   type Journal,
@@ -22,6 +23,7 @@ import {
 } from './journal.ts';
 import { ReceivedKeys } from './received-keys.ts';
 import { wakeHandler } from './wake-ups.ts';
+import { makeRoom } from './yielding-events.ts';
 
 export const eventFields = {
   queue: is.name,
@@ -70,7 +72,7 @@ export function checkEvents(view: View, events: readonly ItemEvent[]): void {
     if (isRepeat) continue;
     const key = `${event.queue}/${event.id}`;
     const total = totals.get(key) ?? {
-      count: (item && journalOf(layout, item)?.events.length) ?? 0,
+      count: item === undefined ? 0 : firmEventsOf(layout, item).length,
       size: 0,
     };
     totals.set(key, total);
@@ -92,24 +94,25 @@ export function checkInboxSize(
   throw new QuorateError('step-limit', text);
 }
 
-export function deliverEvents(view: View, events: readonly ItemEvent[], isKept = false): void {
+/** A `plain` event ends with its run. For the others, see `inbox.ts` and `yielding-events.ts`. */
+export type EventKind = 'plain' | 'kept' | 'yielding';
+
+export function deliverEvents(view: View, events: readonly ItemEvent[], kind: EventKind): void {
   const received = new ReceivedKeys(events);
-  for (const event of events) deliverEvent(view, event, targetOf(view, event, received), isKept);
+  for (const event of events) deliverEvent(view, event, targetOf(view, event, received), kind);
 }
 
-/**
- * Delivers an event that has been checked. An event for an unknown item is dropped.
- * @param isKept see `inbox.ts`
- */
+/** Delivers an event that has been checked. An event for an unknown item is dropped. */
 export function deliverEvent(
   view: View,
   event: ItemEvent,
   target: ReturnType<typeof targetOf>,
-  isKept = false,
+  kind: EventKind = 'plain',
 ): void {
   const { layout, item, isRepeat } = target;
   if (item === undefined || isRepeat) return;
   const { name, value, idempotencyKey: key } = event;
+  const isKept = kind !== 'plain';
   const journal = editJournal(layout, item, eventSize(event));
   if (key !== undefined) {
     journal.sent ??= [];
@@ -121,7 +124,10 @@ export function deliverEvent(
   const arrival = view.has('branches') && layout.view.records.increment('#tokens');
   const stored: StoredEvent = { name, value, key, ...(arrival !== false && { arrival }) };
   if (isKept) stored.kept = { origin: newIncarnation(view.nowMs, Number(arrival)), successors: 0 };
-  if (!offerEvent(layout, item, journal, stored)) journal.events.push(stored);
+  if (kind === 'yielding') stored.kept = { ...stored.kept!, yields: true };
+  if (offerEvent(layout, item, journal, stored)) return;
+  journal.events.push(stored);
+  makeRoom(layout, item, journal);
 }
 
 /** Ends the first pending wait for this event, if there is one. The journal's size must include the event. */

@@ -3,6 +3,7 @@
  * that has received one also stores a *starter*: the latest sender's push, from which its successor starts.
  * The stored layout must stay compatible.
  */
+
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../byte-string.ts';
 import type { NewItem, RecordItem } from '../queue/queue-state.ts';
@@ -20,6 +21,7 @@ import {
   touchStep,
 } from './journal.ts';
 import { holdsEvent, type Step } from './step-record.ts';
+import { leftOver } from './yielding-events.ts';
 
 /** What one run of an id leaves to the next. */
 export interface Inbox {
@@ -115,7 +117,7 @@ export function takeInbox(items: Items, item: RecordItem): Inbox | undefined {
   const journal = editJournal(items, item);
   const plain = journal.events.filter(({ kept }) => kept === undefined);
   journal.events.splice(0, journal.events.length, ...plain);
-  return { events, sent };
+  return { events: events.map(leftOver), sent };
 }
 
 /** Begins the journal of an item that has just been inserted. */

@@ -13,7 +13,13 @@ import { stringifyJson } from '../../base/json.ts';
 import { type ByteString, toText } from '../byte-string.ts';
 import { resultLengthMax } from '../queue/item-texts.ts';
 import type { ItemState } from '../queue/lifecycle.ts';
-import { journalKey, type QueueState, queueKey, type RecordItem } from '../queue/queue-state.ts';
+import {
+  isFinished,
+  journalKey,
+  type QueueState,
+  queueKey,
+  type RecordItem,
+} from '../queue/queue-state.ts';
 import type { NativeView, View } from '../view.ts';
 import { hashOf, JournalIndex } from './journal-index.ts';
 import {
@@ -228,11 +234,12 @@ export function checkRoom(
 ): void {
   const journal = journalOf(items, item);
   const max = journalLimits(items.view);
+  const events = list === 'events' ? firmEventsOf(items, item) : [];
   const [count = 0, countMax] =
     list === 'steps'
       ? [stepCount(journal), max.steps]
       : list === 'events'
-        ? [journal?.events.length, eventsMax]
+        ? [events.length, eventsMax]
         : [journal?.markers, markersMax];
   if (list !== undefined && count >= countMax) {
     const text = `item "${toText(item.id)}" already has the maximum of ${countMax} ${list}: continue in a new item`;
@@ -243,7 +250,7 @@ export function checkRoom(
     throw new QuorateError('step-limit', text);
   }
   if (list !== 'events' || max === releasedLimits) return;
-  if ((journal?.events ?? []).reduce(addEventSize, size) <= eventsSizeMax) return;
+  if (events.reduce(addEventSize, size) <= eventsSizeMax) return;
   const text = `the unconsumed events of item "${toText(item.id)}" would exceed ${eventsSizeMax} characters of JSON: send smaller ones, or wait until it has consumed some`;
   throw new QuorateError('step-limit', text);
 }
@@ -260,6 +267,16 @@ export function endWait(journal: Journal, wait: Step, atMs: number, event: Store
   if (event.arrival !== undefined) wait.arrival = event.arrival;
   if (event.kept !== undefined) wait.kept = event.kept;
   endStep(journal, wait, atMs, event.value);
+}
+
+/** Whether a send may drop the event to make room. See `yielding-events.ts`. */
+export function givesWay({ kept }: StoredEvent, holder: RecordItem): boolean {
+  return kept?.yields === true && (kept.isLeftOver === true || isFinished(holder.state));
+}
+
+/** The events that count towards the limits of the inbox. */
+export function firmEventsOf(items: Items, item: RecordItem): StoredEvent[] {
+  return journalOf(items, item)?.events.filter((event) => !givesWay(event, item)) ?? [];
 }
 
 export const addEventSize = (sum: number, { name, value }: StoredEvent): number =>

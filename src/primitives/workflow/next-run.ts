@@ -7,7 +7,10 @@ import { assert } from '../../base/assert.ts';
 import { isolateShallow } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
 import { incarnationOf } from '../queue/incarnation.ts';
-import { journalKey, type NewItem, type RecordItem } from '../queue/queue-state.ts';
+import { hasFailedByWaiting, needsOtherCode } from '../queue/lifecycle.ts';
+import { journalKey, type NewItem, queueKey, type RecordItem } from '../queue/queue-state.ts';
+import { armQueue } from '../queue/queue-timers.ts';
+import type { Finished } from '../queue/retention.ts';
 import { delayOf, type Successor } from '../queue/successors.ts';
 import {
   fillInbox,
@@ -27,14 +30,14 @@ import {
   stepsOf,
 } from './journal.ts';
 import { setStepKeys, stepKeysOf } from './step-keys.ts';
+import { inheritMode, modeAfterTransaction } from './yielding-events.ts';
 
 /** The part of `RecordLayout` that adds and deletes items. */
-export interface Runs extends Items {
+export interface Runs extends Finished {
   find(id: ByteString): RecordItem | undefined;
   bodyOf(item: RecordItem): Uint8Array | undefined;
   insert(push: NewItem, body: Uint8Array, delayMs: number): RecordItem;
-  insertSpared(item: RecordItem, body: Uint8Array | undefined): void;
-  remove(item: RecordItem): void;
+  insertFinished(item: RecordItem, body: Uint8Array | undefined): void;
 }
 
 /** A longer id is left out of the new one, which must stay a valid name. */
@@ -51,11 +54,18 @@ export function startNextRun(
   const inbox = takeInbox(runs, item);
   // A run that has moved has no starter of its own.
   const starter = inbox?.events.length ? (starterOf(runs, item) ?? next) : undefined;
-  if (item.state === 'failed' && (keepsFailed || item.hasStarter)) moveToOtherId(runs, item);
+  const isUnwanted =
+    item.eventMode === 'yielding' && item.keepFailed === false && !needsOtherCode(item);
+  const staysRetrievable =
+    item.state === 'failed' && (keepsFailed || item.hasStarter) && !isUnwanted;
+  if (staysRetrievable) moveToOtherId(runs, item);
   else runs.remove(item);
   const run = runs.insert(next.push, next.body, next.delayMs);
   if (inbox !== undefined) fillInbox(runs, run, inbox);
-  if (starter !== undefined) setStarter(runs, run, starter);
+  if (starter !== undefined) {
+    setStarter(runs, run, starter);
+    inheritMode(run, item, inbox!.events);
+  }
   return run;
 }
 
@@ -92,6 +102,10 @@ function moveToOtherId(runs: Runs, item: RecordItem): void {
   // The next run has these. A copy in each failed run would multiply them during an outage.
   const passedOn = journal?.sent?.filter(([, , isKept]) => isKept) ?? [];
   const freed = passedOn.reduce((sum, [event, key]) => sum + event.length + key.length, 0);
+  // Only the transaction replaces a failed run that has had no kept event.
+  const eventMode =
+    !item.hasStarter && view.has('yielding-events') ? modeAfterTransaction(item) : item.eventMode;
+  const isSpared = eventMode !== 'yielding' || hasFailedByWaiting(item);
   runs.remove(item);
   const moved: RecordItem = isolateShallow({
     ...item,
@@ -104,8 +118,12 @@ function moveToOtherId(runs: Runs, item: RecordItem): void {
     pagedBytes: undefined,
     tickets: undefined,
     formerParents: undefined,
+    eventMode,
+    isSpared: isSpared || undefined,
   });
-  runs.insertSpared(moved, body);
+  runs.insertFinished(moved, body);
+  // Retention runs from a timer, because the journal has yet to follow.
+  if (!isSpared) armQueue(runs, view.records.edit(queueKey(name)), view.nowMs);
   if (keys !== undefined) setStepKeys(runs, moved, keys);
   if (journal === undefined) return;
   for (const { child, endedMs } of steps)

@@ -2,6 +2,7 @@
  * Sends events to an id's run, and starts one if there is none. It is a store operation of its own, and
  * also any write that has both an event and a `replace-finished` push for one id. See `inbox.ts`.
  */
+
 import { assert } from '../../base/assert.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import { hasFailedByWaiting } from '../queue/lifecycle.ts';
@@ -22,8 +23,9 @@ import {
   targetOf,
 } from './events.ts';
 import { keptEventsOf, setStarter } from './inbox.ts';
-import { addEventSize } from './journal.ts';
+import { addEventSize, givesWay } from './journal.ts';
 import { ReceivedKeys } from './received-keys.ts';
+import { modeAfterTransaction } from './yielding-events.ts';
 
 /** What `sendOrStart()` did: it started a run, sent to an existing one, or found its idempotency key used. */
 export type SendOutcome = 'started' | 'sent' | 'repeated';
@@ -54,7 +56,7 @@ export class SendOrStart {
     const received = new ReceivedKeys(this.events);
     this.events = this.events.filter((event) => !hasReceived(layout, known, event, received));
     if (this.events.length === 0 || !isFinished(known.state)) return;
-    const inherited = keptEventsOf(layout, known);
+    const inherited = keptEventsOf(layout, known).filter((event) => !givesWay(event, known));
     const addedSize = this.events.reduce((sum, event) => sum + eventSize(event), 0);
     const count = inherited.length + this.events.length;
     // No run reads these events, so the inbox stays full until somebody starts one.
@@ -76,13 +78,15 @@ export class SendOrStart {
   }
 
   /** Call it after {@link SendOrStart.start}. */
-  send(): void {
+  send(kind: 'kept' | 'yielding'): void {
     if (this.events.length === 0) return;
     const [view, start] = [this.#view, this.#start];
     const { layout, item } = targetOf(view, this.events[0]!);
     assert(item !== undefined, 'an id has a run once it is started');
+    const mode = kind === 'yielding' ? modeAfterTransaction(item) : undefined;
     setStarter(layout, item, { push: start, body: this.#body, delayMs: start.delayMs ?? 0 });
-    deliverEvents(view, this.events, true);
+    if (mode !== item.eventMode) item.eventMode = mode;
+    deliverEvents(view, this.events, kind);
   }
 }
 
@@ -128,7 +132,7 @@ export const sendOrStart = rule({
     checkEvents(view, send.events);
     view.requireSpace();
     const hasStarted = send.start('wait');
-    send.send();
+    send.send('kept');
     return hasStarted ? 'started' : 'sent';
   },
 });

@@ -86,6 +86,10 @@ export interface Kept {
   readonly origin: string;
   /** How many runs were started because it was the oldest unread event. */
   readonly successors: number;
+  /** See `yielding-events.ts`. */
+  readonly yields?: true;
+  /** It yields, and a finished run has left it unread. */
+  readonly isLeftOver?: true;
 }
 
 /** The child item whose outcome ends a step. */

@@ -108,6 +108,8 @@ export interface QueueInfo {
   readonly paused: boolean;
   /** How many items wait for newer code. Absent if none do. */
   readonly awaitingCode?: number;
+  /** How many events of the send-or-start transaction were ever dropped unread. Absent if none were. */
+  readonly droppedEvents?: number;
 }
 
 export async function queueInfo(
@@ -115,7 +117,7 @@ export async function queueInfo(
   queue: string,
   options: CallOptions,
 ): Promise<QueueInfo> {
-  const { counts, totals, oldestAgeMs, settings, awaitingCode } = (
+  const { counts, totals, oldestAgeMs, settings, awaitingCode, droppedEvents } = (
     await executor.run(queueStats, queue, options)
   ).value;
   const paused = settings.paused === true;
@@ -126,6 +128,7 @@ export async function queueInfo(
     oldestAgeMs,
     paused,
     ...(awaitingCode && { awaitingCode }),
+    ...(droppedEvents && { droppedEvents }),
   });
 }
 

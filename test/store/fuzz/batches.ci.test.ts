@@ -2,18 +2,23 @@
  * No batch of store commands may stop a member, make replicas diverge, or cost far more than its
  * size.
  */
+
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
 import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
-import { releasedCheckout } from '../../compat/released.ts';
+import { featuresBefore } from '../../compat/features.ts';
+import { type Release, releasedCheckout } from '../../compat/released.ts';
 import { sized } from '../../soak/sized.ts';
 import { type Build, fuzz, releasedFeatures } from '../support/fuzz/harness.ts';
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 
-async function releasedBuild(context: Parameters<typeof releasedCheckout>[0]): Promise<Build> {
-  const checkout = await releasedCheckout(context, 'e5ad7aa');
+async function releasedBuild(
+  context: Parameters<typeof releasedCheckout>[0],
+  commit: Release = 'e5ad7aa',
+): Promise<Build> {
+  const checkout = await releasedCheckout(context, commit);
   const files = ['kv/machine.js', 'storage/layered-store.js', 'storage/memory-ordered-store.js'];
   const load = (file: string) => import(pathToFileURL(path.join(checkout, 'dist/src', file)).href);
   return Object.assign({}, ...(await Promise.all(files.map(load))));
@@ -59,4 +64,10 @@ it('applies random log entries exactly as release 0.3 does while no newer cluste
   const options = { build: await releasedBuild(context), features: releasedFeatures };
   for (const seed of seeds(sized({ short: 3, full: 6 })))
     fuzz(seed, { ...options, entries: 400, amplifying: 0, released: true });
+});
+
+it('applies random log entries exactly as release 0.7 does, until the next level is active', async (context) => {
+  const build = await releasedBuild(context, '01d60b18');
+  for (const seed of seeds(sized({ short: 2, full: 20 })))
+    fuzz(seed, { build, features: featuresBefore('release-0.8'), entries: 400, amplifying: 0 });
 });

@@ -1,5 +1,7 @@
 /** An acknowledged event of send-or-start is handled once, or stays retrievable. */
+
 import { describe, expect, it } from 'vitest';
+import { allFeatures, featuresOf, isAtMost } from '../../../src/base/features.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import {
   json,
@@ -116,18 +118,26 @@ describe.each(['call', 'transaction'] as const)('the %s', (form) => {
     await t.pass(5_000);
     expect(t.events()).toEqual([1, 2]);
   });
+});
+
+describe.each([
+  ['call', 'release-0.8'],
+  ['transaction', 'release-0.7'],
+] as const)('the %s at level %s', (form, level) => {
+  const setUpAt: typeof setUp = (handler, options) => {
+    const t = setUp(handler, options);
+    t.cluster.memory.features = new Set(featuresOf((release) => isAtMost(release, level)));
+    return t;
+  };
 
   it('keeps the events of a run that read none, whatever the retention, up to a full inbox', async () => {
-    const t = setUp(async () => {}, { keepCompleted: { count: 0 } });
+    const t = setUpAt(async () => {}, { keepCompleted: { count: 0 } });
     await t[form](0);
     await t.flow.push(null, { id: 'other' });
     await t.pass(5_000);
     expect((await all(t.flow.list('completed'))).map(({ id }) => id)).toEqual(['a']);
     expect((await t.store.queues())[0]!.totals.completed).toBe(2);
-    await t.store.transaction((tx) => {
-      tx.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
-      for (const at of numbers(999)) tx.send(t.flow, 'a', 'e', at + 1);
-    });
+    await Promise.all(numbers(999).map((at) => t[form](at + 1)));
     await t.pass(10);
     await rejects(t[form](1_000), 'step-limit', '1000 events');
     await rejects(t[form](1_000), 'step-limit', "push it with ifExists: 'replace-finished'");
@@ -138,7 +148,7 @@ describe.each(['call', 'transaction'] as const)('the %s', (form) => {
   });
 
   it('passes the unread events of a cancelled or replaced run to the next', async () => {
-    const t = setUp(once, { keepCompleted: { count: 0 } });
+    const t = setUpAt(once, { keepCompleted: { count: 0 } });
     await t[form](1);
     await t[form](2);
     await t.pass(100);
@@ -258,7 +268,7 @@ it('a failed run that the transaction replaces keeps its steps, keys and run.id 
       for (const _ of numbers(40)) await run.step('early', () => early++);
       return once(run, book);
     },
-    { keepFailed: { count: 0 } },
+    { keepFailed: { count: 1 } },
   );
   t.state.isDown = true;
   await t.transaction(1);
@@ -352,3 +362,120 @@ it.each([1_000, 1_024])(
     expect(t.booked).toMatchObject([{ event: 1, runId: id }]);
   },
 );
+
+describe("the transaction's events yield", () => {
+  const dropped = async (t: ReturnType<typeof setUp>) => (await t.store.queues())[0]!.droppedEvents;
+  const sendMany = (t: ReturnType<typeof setUp>, values: unknown[]) =>
+    t.store.transaction((tx) => {
+      tx.push(t.flow, null, { id: 'a', ifExists: 'replace-finished' });
+      for (const value of values) tx.send(t.flow, 'a', 'e', value);
+    });
+  const failedIds = async (t: ReturnType<typeof setUp>) =>
+    (await all(t.flow.list('failed'))).map(({ id, formerId }) => formerId ?? id);
+
+  it('to cancel(), which logs and counts them, and leaves those of sendOrStart() and of 0.7', async () => {
+    const t = setUp(once);
+    t.cluster.memory.features = featuresBefore('release-0.8');
+    await t.transaction(1);
+    await t.transaction(2);
+    t.cluster.memory.features = allFeatures;
+    await t.transaction(3);
+    await t.call(4);
+    await t.transaction(5);
+    await t.pass(100);
+    await t.flow.cancel('a');
+    expect([await t.unread(), await dropped(t)]).toEqual([[2, 4], 2]);
+    expect(t.logged()).toMatchObject([{ queue: 'w', id: 'a', count: 2, reason: 'cancelled' }]);
+    expect(await t.store.metrics()).toContain('quorate_workflow_dropped_events_total{queue="w"} 2');
+  });
+
+  it('to cancel(), also if one has woken the run', async () => {
+    const t = setUp(async (run, book) => book([await run.waitFor('e'), await run.waitFor('e')]), {
+      keepCompleted: { count: 0 },
+    });
+    await t.transaction(1);
+    await t.pass(60_000);
+    await t.flow.pause();
+    await t.transaction(2);
+    await t.flow.cancel('a');
+    expect([await t.flow.get('a'), await dropped(t)]).toEqual([undefined, 1]);
+    expect(t.records().filter((key) => /starter|step|spared/.test(key))).toEqual([]);
+  });
+
+  it('to the keepFailed of the queue, also in a run that has moved', async () => {
+    const t = setUp(once, { keepFailed: { ageMs: 60_000 } });
+    t.state.isDown = true;
+    await t.transaction(1);
+    await t.pass(1_000);
+    await sendMany(t, [2, 3]);
+    await t.pass(1_000);
+    expect(await failedIds(t)).toEqual(['a', 'a']);
+    await t.pass(61_000);
+    expect([await failedIds(t), await dropped(t)]).toEqual([[], 1]);
+    expect(t.records().filter((key) => /starter|step|spared/.test(key))).toEqual([]);
+  });
+
+  it('to the keepFailed of the push', async () => {
+    const t = setUp(once);
+    t.state.isDown = true;
+    await t.store.transaction((tx) => {
+      tx.push(t.flow, null, { id: 'a', ifExists: 'replace-finished', keepFailed: false });
+      for (const event of [1, 2]) tx.send(t.flow, 'a', 'e', event);
+    });
+    await t.pass(1_000);
+    expect([await failedIds(t), await dropped(t)]).toEqual([[], 1]);
+  });
+
+  it.each(['before', 'after'])('but not if sendOrStart() has sent one %s them', async (when) => {
+    const t = setUp(once, { keepFailed: { ageMs: 60_000 } });
+    t.state.isDown = true;
+    await t.flow.pause();
+    if (when === 'before') await t.call(0);
+    await t.transaction(1);
+    await t.flow.resume();
+    await t.pass(1_000);
+    await (when === 'before' ? t.transaction(3) : t.call(2));
+    await t.pass(120_000);
+    expect(await failedIds(t)).toEqual(['a']);
+  });
+
+  it('but a retried run still passes them on', async () => {
+    const t = setUp(once, { keepFailed: { count: 5 } });
+    t.state.isDown = true;
+    await sendMany(t, [1, 2]);
+    await t.pass(1_000);
+    t.state.isDown = false;
+    await t.flow.retry('a');
+    await t.pass(5_000);
+    expect(t.events()).toEqual([1, 2]);
+  });
+
+  it('to newer events once a run has left them unread, oldest first', async () => {
+    const t = setUp(async () => {});
+    await t.call(-1);
+    await sendMany(t, numbers(999));
+    await t.pass(100);
+    await t.flow.pause();
+    await sendMany(t, [1_000, 1_001]);
+    await t.flow.send('a', 'e', 1_002);
+    await t.call(1_003);
+    expect(await t.unread()).toEqual([-1, ...numbers(999).slice(4), 1_000, 1_001, 1_002, 1_003]);
+    expect(await dropped(t)).toBe(4);
+    expect(t.logged().filter((fields) => Object(fields).reason === 'inbox-full')).toHaveLength(1);
+  });
+
+  it('to newer events that need their bytes', async () => {
+    const t = setUp(async () => {});
+    for (const letter of 'abcdefghij') {
+      await sendMany(t, [letter.repeat(250_000)]);
+      await t.pass(100);
+    }
+    expect((await t.unread())!.map((text) => String(text)[0]).join('')).toBe('cdefghij');
+  });
+
+  it("but a live run's own events still fill its inbox", async () => {
+    const t = setUp((run) => run.sleep('long', 60_000));
+    await sendMany(t, numbers(1_000));
+    await rejects(t.transaction(1_000), 'step-limit', '1000 events');
+  });
+});
