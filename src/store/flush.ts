@@ -19,7 +19,7 @@ export class Flushes {
   #next: Promise<number | undefined> | undefined;
   #reading: Promise<number> | undefined;
 
-  /** @param purpose `upload` reads no revision, for which a worker's user may lack the permission */
+  /** @param purpose `upload` is paced, and reads no revision, for which a worker's user may lack the permission */
   constructor(client: RetryingClient, purpose: 'flush' | 'upload' = 'flush') {
     this.#client = client;
     this.#purpose = purpose;
@@ -66,7 +66,7 @@ export class Flushes {
     this.#next = undefined;
     const { backend, unflushed } = this.#client;
     const upTo = unflushed.count;
-    const hasBucket = await backend.flush(this.#limits);
+    const hasBucket = await backend.flush(this.#limits, this.#purpose === 'upload');
     if (!hasBucket || this.#purpose === 'upload') return undefined;
     const revision = await this.#revision();
     unflushed.uploaded(upTo, revision);

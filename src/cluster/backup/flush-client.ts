@@ -11,10 +11,11 @@ import { decodeMessage, encodeRequest, type FlushProgress } from '../messages.ts
 export async function requestFlush(
   send: (request: Uint8Array) => Promise<Uint8Array>,
   signal: CancelSignal,
+  canWait = false,
 ): Promise<boolean> {
   for (let ticket: string | undefined; ; ) {
     const progress = decodeMessage<FlushProgress>(
-      await send(encodeRequest({ type: 'flush', ticket })),
+      await send(encodeRequest({ type: 'flush', ticket, canWait: canWait || undefined })),
     );
     ticket = progress.ticket;
     if (ticket === undefined) return progress.lacksBucket !== true;

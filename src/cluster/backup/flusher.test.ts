@@ -65,3 +65,12 @@ test('a response says why the upload fails', async (rig) => {
   await fake.close();
   expect(await rig.timed(answering)).toBe(0);
 });
+
+test('requests that can wait share a run every 500 ms, and delay no other request', async (rig) => {
+  const { flusher, flush } = flushing(rig);
+  flush.mockImplementation(() => rig.pass(50).then(() => []));
+  expect(await rig.timed(flusher.answer(undefined, true))).toBe(50);
+  const waiting = [1, 2].map(() => rig.timed(flusher.answer(undefined, true)));
+  expect([await Promise.all(waiting), flush.mock.calls.length]).toEqual([[500, 500], 2]);
+  expect(await rig.timed(flusher.answer(undefined))).toBe(50);
+});

@@ -17,6 +17,8 @@ const responseMsMax = 700;
 /** Bounds how long an upload is retried for callers that may have given up. */
 const runMsMax = 30_000;
 const retryMs = 100;
+/** A request that can wait starts a run only this long after the previous one began, so that more share it. */
+const sharedRunEveryMs = 500;
 
 export class Flusher {
   readonly #ports: Pick<Ports, 'clock'>;
@@ -25,6 +27,7 @@ export class Flusher {
   /** Tells this member's tickets from those of others. */
   readonly #prefix: string;
   #started = 0;
+  #startedMs = Number.NEGATIVE_INFINITY;
   #completed = 0;
   /** Fires when the run in progress ends. */
   #running: CancelController | undefined;
@@ -45,7 +48,7 @@ export class Flusher {
     return ticket?.startsWith(this.#prefix) === true;
   }
 
-  async answer(ticket: string | undefined): Promise<FlushProgress> {
+  async answer(ticket: string | undefined, canWait?: boolean): Promise<FlushProgress> {
     const member = this.#member;
     const next = this.#started + 1;
     const needed = this.hasIssued(ticket) ? Number(ticket!.slice(this.#prefix.length)) : next;
@@ -56,14 +59,17 @@ export class Flusher {
         const failure = this.#archiver()?.failure ?? this.#failure;
         return { ticket: this.#prefix + needed, failure: failure ? messageOf(failure) : undefined };
       }
-      this.#running ??= this.#start();
-      await sleep(this.#ports.clock, untilMs - member.nowMs(), [this.#running]);
+      const dueMs = this.#startedMs + (canWait ? sharedRunEveryMs : 0);
+      if (member.nowMs() >= dueMs) this.#running ??= this.#start();
+      const wakeMs = this.#running === undefined ? Math.min(dueMs, untilMs) : untilMs;
+      await sleep(this.#ports.clock, wakeMs - member.nowMs(), [this.#running ?? member.stopped]);
     }
     return {};
   }
 
   #start(): CancelController {
     const ended = new CancelController();
+    this.#startedMs = this.#member.nowMs();
     void this.#run(++this.#started).then(() => {
       this.#running = undefined;
       ended.fire(undefined);

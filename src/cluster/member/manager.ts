@@ -442,13 +442,13 @@ export class Manager implements MemberManager {
     if (bucket === undefined) return { lacksBucket: true };
     const { flusher } = bucket;
     if (member.leads || !member.has('flushes') || flusher.hasIssued(request.ticket))
-      return flusher.answer(request.ticket);
+      return flusher.answer(request.ticket, request.canWait);
     if (member.leader === NO_MEMBER || isForwarded)
       throw noLeaderError(SYSTEM_GROUP, member.leader);
     const forwarded = { ...request, isForwarded: true };
     const progress = await member.call<FlushProgress>(member.leader, forwarded, forwardMsMax);
     const stepsIn = progress.failure !== undefined && bucket.keeper.records.access.isHealthy;
-    return stepsIn ? flusher.answer(undefined) : progress;
+    return stepsIn ? flusher.answer(undefined, request.canWait) : progress;
   }
 
   /** Gets the coordinator's verdict, wherever it runs. */

@@ -269,8 +269,11 @@ export abstract class Backend {
     throw nativeRequired('backups');
   }
 
-  /** Resolves once every acknowledged write is in the bucket; to false if there is no bucket. */
-  async flush(_limits: AttemptLimits): Promise<boolean> {
+  /**
+   * Resolves once every acknowledged write is in the bucket; to false if there is no bucket.
+   * @param _canWait whether it may wait half a second, to share an upload
+   */
+  async flush(_limits: AttemptLimits, _canWait: boolean): Promise<boolean> {
     return false;
   }
 

@@ -155,10 +155,10 @@ export class KvBackend extends Backend {
     return this.#member.backup();
   }
 
-  override async flush({ signal }: AttemptLimits): Promise<boolean> {
+  override async flush({ signal }: AttemptLimits, canWait: boolean): Promise<boolean> {
     const { manager } = this.#member;
     if (manager === undefined) return false;
-    return requestFlush((request) => manager.answer(request.subarray(1)), signal);
+    return requestFlush((request) => manager.answer(request.subarray(1)), signal, canWait);
   }
 
   override async isNeeded(): Promise<boolean> {

@@ -123,9 +123,13 @@ export class RemoteBackend extends Backend {
     yield* await this.#client.backup();
   }
 
-  override async flush(limits: AttemptLimits): Promise<boolean> {
+  override async flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
     try {
-      return await requestFlush((bytes) => this.#request(bytes, limits, 'ordinary'), limits.signal);
+      return await requestFlush(
+        (bytes) => this.#request(bytes, limits, 'ordinary'),
+        limits.signal,
+        canWait,
+      );
     } catch (error) {
       if (hasCode(error, 'unknown-command')) return false;
       if (!hasCode(error, 'malformed-message')) return rethrowLost(error);

@@ -153,8 +153,8 @@ export class SwitchingBackend extends Backend {
     return message === '' ? undefined : { status: fault?.status ?? 'ok', message };
   }
 
-  override flush(limits: AttemptLimits): Promise<boolean> {
-    return this.#forward(limits, false, (backend, left) => backend.flush(left));
+  override flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
+    return this.#forward(limits, false, (backend, left) => backend.flush(left, canWait));
   }
 
   override async isNeeded(): Promise<boolean> {

@@ -29,7 +29,8 @@ export class ClaimFlushes {
     const unlisten = whenFired(signals, (reason) => signal.fire(reason));
     await client.persist({ action: 'upload a claim after a recovery', signal }, () =>
       client.retry({ signal }, async (limits) => {
-        if ((await this.#cluster.status(limits))?.flushesClaims) await client.backend.flush(limits);
+        if ((await this.#cluster.status(limits))?.flushesClaims)
+          await client.backend.flush(limits, false);
         else this.#clearRevision = revision;
       }),
     );

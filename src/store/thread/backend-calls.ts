@@ -31,7 +31,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
     members: (_, limits) => backend.members(limits),
     fault: (_, limits) => backend.fault(limits),
     isNeeded: () => backend.isNeeded(),
-    flush: (_, limits) => backend.flush(limits),
+    flush: (canWait, limits) => backend.flush(limits, canWait === true),
     metrics: () => snapshotOf(backend.metricsRegistry),
   });
   for (const name of callNames.filter((each) => each !== 'range'))
@@ -136,8 +136,8 @@ export class ProxyBackend extends Backend {
     return this.#channel.call('fault', undefined, limits);
   }
 
-  override flush(limits: AttemptLimits): Promise<boolean> {
-    return this.#channel.call('flush', undefined, limits);
+  override flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
+    return this.#channel.call('flush', canWait, limits);
   }
 
   override isNeeded(): Promise<boolean> {

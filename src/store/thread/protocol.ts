@@ -71,7 +71,7 @@ interface WorkerApi extends Omit<Calls, 'range'> {
    */
   leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;
-  flush(input: undefined): boolean;
+  flush(canWait: boolean | undefined): boolean;
   isNeeded(input: undefined): boolean;
   retire(isRetiring: boolean): void;
   members(input: undefined): readonly StoreMember[];
