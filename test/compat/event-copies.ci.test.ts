@@ -1,4 +1,4 @@
-/** On a server of the previous release with authentication, a sender needs permission for the copies of its events. */
+/** On a server of release 0.6 with authentication, a sender needs permission for the copies of its events. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -7,10 +7,10 @@ import { connectStore } from '../../src/store.ts';
 import { startServer } from '../etcd/in-process-server.ts';
 import { patientStore } from '../processes/waiting.ts';
 import { all } from '../store/support/virtual-cluster.ts';
-import { latestRelease, releasedCheckout } from './released.ts';
+import { releasedCheckout } from './released.ts';
 
 test('small and large sends commit with their copies, or not at all', async (context) => {
-  const checkout = await releasedCheckout(context, latestRelease);
+  const checkout = await releasedCheckout(context, 'c5ea54b4');
   const released = await import(join(checkout, 'dist/src/server.js'));
   const { server, endpoint, stop } = await startServer([], {}, released);
   onTestFinished(stop);

@@ -1,4 +1,4 @@
-/** The rollback window, between the latest release (`old`), release 0.5 (`older`) and this build. */
+/** The rollback window, between this build, the latest release (`old`), 0.6 (`older`) and 0.5 (`oldest`). */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,14 +20,15 @@ import { latestRelease, releasedCheckout } from './released.ts';
 import { StoreLoad } from './store-load.ts';
 import { access } from './write-cluster.mjs';
 
-type Build = 'older' | 'old' | 'new';
+type Build = 'oldest' | 'older' | 'old' | 'new';
 const root = path.resolve(import.meta.dirname, '../..');
 const { secret } = access;
 const windowMs = 3 * 86_400_000;
 
 async function platform(context: TestContext) {
   const checkouts = {
-    older: await releasedCheckout(context, 'b235f3d3'),
+    oldest: await releasedCheckout(context, 'b235f3d3'),
+    older: await releasedCheckout(context, 'c5ea54b4'),
     old: await releasedCheckout(context, latestRelease),
     new: root,
   };
@@ -88,12 +89,14 @@ async function platform(context: TestContext) {
     const env = { ...process.env, QUORATE_SECRET: secret };
     return (await promisify(execFile)(process.execPath, command, { env })).stdout;
   };
-  /** Moves the start of the window of release 0.6 back. */
+  /** Moves the start of the window of release 0.7 back. */
   const backdate = async (byMs: number) => {
     const { bucket: objects } = await openBucket(bucket);
     const { bytes, version } = (await objects.get(recordKey))!;
     const record = JSON.parse(Buffer.from(bytes).toString());
-    record.upgrade.sinceMs -= byMs;
+    record.laterUpgrades.find(
+      ({ release }: { release: string }) => release === 'release-0.7',
+    ).sinceMs -= byMs;
     await objects.swap(recordKey, Buffer.from(JSON.stringify(record)), version);
   };
   return { folder, bucket, entry, optionsOf, open, status, deadline, cli, backdate };
@@ -174,13 +177,13 @@ function workOnPayments(store: Store, keys: Set<string>, pays: boolean) {
   return { flow, jobs };
 }
 
-test('runs and items of the previous release keep their keys through an upgrade, a rollback and the end of the window', async (context) => {
+test('runs and items of 0.6 keep their keys through an upgrade, a rollback and the end of the window', async (context) => {
   const { open } = await platform(context);
   const ids = ['plain', 'map', 'loop', 'pushes', 'inbox'];
   const stages: [Build, object][] = [
-    ['old', {}],
+    ['older', {}],
     ['new', {}],
-    ['old', {}],
+    ['older', {}],
     ['new', { rollbackWindowMs: 0 }],
   ];
   const seen: string[][] = [];
@@ -216,7 +219,7 @@ test('runs and items of the previous release keep their keys through an upgrade,
   expect(seen).toEqual(stages.map(() => seen[0]));
 });
 
-test('the copies of send-or-start events replay on the previous release, and outlast a rollback', async (context) => {
+test('the copies of send-or-start events replay on 0.6, and outlast a rollback', async (context) => {
   const { open } = await platform(context);
   const send = (store: Store, event: string) =>
     store.transaction((tx) => {
@@ -232,7 +235,7 @@ test('the copies of send-or-start events replay on the previous release, and out
     const entries = await all(store.entries({ prefix: 'quorate/unhandled/flow/' }));
     return entries.map(({ value }) => JSON.parse(value).event).sort();
   };
-  const [old, upgraded] = [await open('old'), await open('new')];
+  const [old, upgraded] = [await open('older'), await open('new')];
   for (const event of ['read', 'dropped']) await send(upgraded, event);
   expect(await readOne(upgraded)).toBe('read');
   await until('the deletion of the copy', async () => (await copies(old)).length === 1);
@@ -240,7 +243,7 @@ test('the copies of send-or-start events replay on the previous release, and out
   await send(upgraded, 'read by 0.6');
   await upgraded.close();
   await old.close();
-  const rolledBack = await open('old');
+  const rolledBack = await open('older');
   await rolledBack.workflow('flow').resume();
   expect(await readOne(rolledBack)).toBe('read by 0.6');
   expect(await copies(rolledBack)).toEqual(['dropped', 'read by 0.6']);
@@ -261,10 +264,10 @@ test('the deadline survives new replicas and a restore, and then ends the window
   const second = await open('new');
   const printed = await cli('status');
   expect(printed).toMatch(/^NAME.* ADDRESS$/m);
-  expect(printed).toContain(`0.6; a rollback is possible until ${new Date(untilMs).toISOString()}`);
+  expect(printed).toContain(`0.7; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
-  await until('the end of the window', async () => (await status())?.release === '0.7');
+  await until('the end of the window', async () => (await status())?.release === '0.8');
   expect(await status()).not.toHaveProperty('rollback');
 });
 
@@ -318,7 +321,7 @@ test('an open window survives the next upgrade, and ends by itself at its own de
   await replica.close();
   await backdate(windowMs);
   replica = await open('new');
-  await until('the end of the older window', async () => (await status())?.release === '0.6');
+  await until('the end of the older window', async () => (await status())?.release === '0.7');
   expect(await deadline()).toBeGreaterThanOrEqual(deployedMs + windowMs);
   await replica.close();
   await expect(open('older')).rejects.toMatchObject({ code: 'version-mismatch' });
@@ -330,11 +333,31 @@ test('an upgrade that skips a release can be rolled back to either', async (cont
   for (const [at, build] of (['older', 'new', 'old', 'new', 'older'] as const).entries()) {
     const store = await open(build);
     expect(await store.counter('starts').add()).toBe(at + 1);
-    if (build === 'new') expect(await status()).toMatchObject({ release: '0.5', rollback: {} });
+    if (build === 'new') expect(await status()).toMatchObject({ release: '0.6', rollback: {} });
     await store.close();
   }
   await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.7');
+  expect((await status())?.release).toBe('0.8');
+});
+
+test('an upgrade straight from 0.6 never runs at the level of 0.7', async (context) => {
+  const { open, status, bucket } = await platform(context);
+  const older = await open('older');
+  await open('new');
+  await older.close();
+  const marks = async () => {
+    const { bytes } = (await (await openBucket(bucket)).bucket.get(recordKey))!;
+    return JSON.parse(Buffer.from(bytes).toString()).laterUpgrades ?? [];
+  };
+  await until('both windows', async () => (await marks()).length === 2);
+  const [first, second] = await marks();
+  expect(first.sinceMs).toBe(second.sinceMs);
+  const levels = new Set<string | undefined>();
+  const ended = until('the end of the windows', async () =>
+    levels.add((await status())?.release).has('0.8'),
+  );
+  await Promise.all([ended, open('new', { rollbackWindowMs: 1_000 })]);
+  expect(levels).not.toContain('0.7');
 });
 
 test('a replica with rollbackWindowMs: 0 ends the window before it is ready', async (context) => {
@@ -342,7 +365,7 @@ test('a replica with rollbackWindowMs: 0 ends the window before it is ready', as
   await (await open('old')).close();
   await open('new');
   await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.7');
+  expect((await status())?.release).toBe('0.8');
 });
 
 test('after finalize --release, the older release runs only as a client', async (context) => {
@@ -364,14 +387,14 @@ test('after finalize --release, the older release runs only as a client', async 
   };
   const abort = new AbortController();
   const waiting = open('old', {}, { logger, signal: abort.signal });
-  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.7 or newer')));
+  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.8 or newer')));
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'aborted' });
 
   await upgraded.close();
   await expect(open('old')).rejects.toMatchObject({ code: 'version-mismatch' });
   await open('new');
-  expect((await status())?.release).toBe('0.7');
+  expect((await status())?.release).toBe('0.8');
   expect(await client.counter('n').add()).toBe(2);
 });
 
@@ -380,7 +403,7 @@ test('a new cluster has no window, and an older member cannot claim its backup',
   const member = await (await entry('new', 'index')).openMember(optionsOf({}));
   onTestFinished(() => member.close());
   await member.ready();
-  expect((await member.clusterStatus()).release).toBe('0.7');
+  expect((await member.clusterStatus()).release).toBe('0.8');
   await member.close();
   await expect((await entry('old', 'index')).openMember(optionsOf({}))).rejects.toMatchObject({
     code: 'format-too-new',
@@ -411,7 +434,7 @@ test('a member of the previous release can claim the backup until the window has
   await expect(run('old')).rejects.toMatchObject({ code: 'format-too-new' });
 });
 
-test('a canary cannot add a group beside members of the previous release', async (context) => {
+test('a canary cannot add a group beside members of 0.6', async (context) => {
   const { entry, optionsOf } = await platform(context);
   const start = async (build: Build) => {
     const { openMember, machine } = await entry(build, 'index');
@@ -422,7 +445,7 @@ test('a canary cannot add a group beside members of the previous release', async
       open: (name: string) => member.group(name, machine({ state: {}, commands: {} })),
     };
   };
-  const old = await start('old');
+  const old = await start('older');
   await old.open('first');
   await old.member.ready();
   const canary = await start('new');
@@ -433,7 +456,7 @@ test('a canary cannot add a group beside members of the previous release', async
 
 test('channels reject beside an older member, and work during the window', async (context) => {
   const { open, deadline } = await platform(context);
-  const old = await open('older');
+  const old = await open('oldest');
   const channel = (await open('new')).channel('c');
   const messages = channel.subscribe();
   await expect(channel.publish(1)).rejects.toMatchObject({ code: 'version-mismatch' });
@@ -441,7 +464,7 @@ test('channels reject beside an older member, and work during the window', async
   await deadline();
   await channel.publish(2);
   expect((await messages.next()).value).toEqual({ value: 2 });
-  await open('older');
+  await open('oldest');
   await until('the rollback to stop channels', () =>
     channel.publish(3).then(
       () => false,
