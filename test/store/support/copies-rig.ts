@@ -22,7 +22,7 @@ export const once: Handler = async (run, book) => {
   await run.sleep('linger', 1_000);
 };
 
-const manual = readFileSync(new URL('../../../docs/operations/upgrading.md', import.meta.url));
+const manual = readFileSync(new URL('../../../docs/reference/older-releases.md', import.meta.url));
 const [recipe] = /(?<=export )async function sendAgain.*?\n}\n/s.exec(manual.toString())!;
 const { code } = await transformWithOxc(recipe, 'recipe.ts');
 export const sendAgain: (store: Store, name: string) => Promise<void> = compileFunction(
