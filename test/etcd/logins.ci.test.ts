@@ -114,15 +114,37 @@ test('a JWT needs the claims of a current login', async () => {
   expect(await status({ revision: revision - 1 })).toMatch(/store is old/);
 });
 
-test("enabling users keeps a certificate's observer, and an empty token is no login", async () => {
+test('a watch stream that begins with an invalid token fails, so that clients open another', async () => {
+  const { kv, side } = await serve('simple');
+  await kv.authEnable();
+  const value = { key: bytes('a') };
+  const create = ask(pb.Watch.method.watch, { requestUnion: { case: 'createRequest', value } });
+  const { messages } = side.open(create, { token: 'abcdefghijklmnop.1' });
+  await until('the failure', () => messages.length > 0);
+  expect(messages).toMatchObject([{ code: 16, message: 'etcdserver: invalid auth token' }]);
+});
+
+test("enabling users keeps a certificate's observer, and an empty token is ignored", async () => {
   const { kv, side, tls } = await serve('certificate');
   await kv.put(putRequest('vote/1', 'before'));
   const { messages } = side.open(ask(Election.method.observe, { name: bytes('vote') }), { tls });
   await until('the leader', () => messages.length === 1);
   await kv.authEnable();
   const put = ask(pb.KV.method.put, { key: bytes('vote/1'), value: bytes('after') });
-  expect(await side.answer(put, { tls, token: '' })).toHaveProperty('code');
-  await side.answer(put, { tls });
+  expect(await side.answer(put, { tls, token: '' })).not.toHaveProperty('code');
   await until('the new value', () => messages.length === 2);
   expect(messages[1]).toMatchObject({ kv: { value: btoa('after') } });
+});
+
+test("a gRPC gateway's certificate does not log in those who call through it", async () => {
+  const { kv, side, tls } = await serve('certificate');
+  await kv.authEnable();
+  const put = ask(pb.KV.method.put, { key: bytes('a') });
+  const gateway = { tls, metadata: { 'grpcgateway-accept': '*/*' } };
+  expect(await side.answer(put, gateway)).toHaveProperty(
+    'message',
+    'etcdserver: user name is empty',
+  );
+  const token = await kv.authenticate({ name: 'app', password: 'old' });
+  expect(await side.answer(put, { ...gateway, token })).not.toHaveProperty('code');
 });

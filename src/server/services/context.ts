@@ -35,10 +35,9 @@ export function credentialsOf(
   }
   const given = metadata.token ?? metadata.authorization;
   const token = typeof given === 'string' ? given.replace(/^Bearer /, '') : undefined;
-  // As in etcd, even an empty token takes the place of the certificate.
-  const name = token === undefined ? certificate?.commonName : undefined;
+  const name = certificate?.commonName;
   return {
-    ...(token === undefined ? {} : { token }),
+    ...(token === undefined || token === '' ? {} : { token }),
     ...(name === undefined || name === '' ? {} : { certificateName: name }),
   };
 }

@@ -1,6 +1,5 @@
 /** Handlers for etcd's Watch service. Each call maps to one key-value watch stream. */
 
-import { QuorateError } from '../../base/errors.ts';
 import { exact } from '../../etcd/convert/requests.ts';
 import { WatchAnswers } from '../../etcd/convert/watch-answers.ts';
 import { statusOfError } from '../../etcd/errors.ts';
@@ -42,13 +41,8 @@ export function watchHandlers(host: ServiceHost): Handlers<typeof pb.Watch> {
         refuseOnLearner(kv);
         refuseWithoutLeader(kv, call);
         const credentials = credentialsOf(host, call);
-        try {
-          // Waits for a token that this member has not applied yet.
-          await kv.identify(credentials);
-        } catch (error) {
-          // As in etcd, an invalid token fails each watch, but not the stream.
-          if (!(error instanceof QuorateError) || error.code !== 'invalid-auth-token') throw error;
-        }
+        // An invalid token fails the stream, which clients retry. They give up on a rejected watch.
+        await kv.identify(credentials);
         if (call.over) return;
         stream = kv.watch(sink, {
           credentials,

@@ -16,6 +16,7 @@ export interface AnyRequest {
 
 export interface Login {
   readonly token?: string | undefined;
+  readonly metadata?: Record<string, string>;
   readonly tls?: http2.SecureClientSessionOptions | undefined;
 }
 
@@ -107,7 +108,7 @@ export class Side {
     return { messages, ended, stall, close: () => void sent.destroy() };
   }
 
-  #grpc({ method, json }: AnyRequest, { token, tls }: Login): Call {
+  #grpc({ method, json }: AnyRequest, { token, metadata, tls }: Login): Call {
     const session = this.#sessions.get(tls?.cert) ?? http2.connect(this.#url, tls);
     if (!this.#sessions.has(tls?.cert))
       this.#sessions.set(
@@ -120,6 +121,7 @@ export class Side {
       'content-type': 'application/grpc',
       te: 'trailers',
       ...(token !== undefined && { token }),
+      ...metadata,
     });
     const messages: Json[] = [];
     const failures: Json[] = [];

@@ -56,7 +56,12 @@ export class Watches {
     for (const call of calls) call.stall(false);
     await soon('both to answer a watch request', () => replies().every(Boolean));
     const [theirs, ours] = replies() as [Json, Json];
-    expect(comparable('Watch', ours)).toBe(comparable('Watch', theirs));
+    // Unlike etcd, Quorate ends a stream that begins with an invalid token.
+    if (at === 0 && /invalid auth token/.test(ours.message)) {
+      expect(theirs.cancel_reason).toContain(ours.message);
+      this.#streams.pop();
+      for (const call of calls) call.close();
+    } else expect(comparable('Watch', ours)).toBe(comparable('Watch', theirs));
     if (theirs.canceled) return void this.counts.rejected++;
     const { key = 'AA==', range_end = '' } = request.json.create_request;
     const watched = { streams, id: theirs.watch_id ?? '0', range: { key, range_end }, user };
