@@ -30,7 +30,9 @@ export class LongLivedCallers {
     // A certificate stands for any user of its name, also one that is added later.
     if (!token && certificateName) return { user: certificateName, revision: anyRevision };
     try {
-      return this.lasting(this.#logins.callerOf(credentials));
+      const caller = this.#logins.callerOf(credentials);
+      // Disabling authentication outdates every JWT, and nobody can get a new one meanwhile.
+      return this.lasting(this.#rules.enabled ? caller : this.#logins.renewed(caller));
     } catch (error) {
       if (this.#rules.enabled || !(error instanceof QuorateError)) throw error;
       return undefined;

@@ -148,3 +148,19 @@ test("a gRPC gateway's certificate does not log in those who call through it", a
   const token = await kv.authenticate({ name: 'app', password: 'old' });
   expect(await side.answer(put, { ...gateway, token })).not.toHaveProperty('code');
 });
+
+test('enabling users again keeps a watch that began with a JWT, unless its password is old', async () => {
+  const { kv, side, logIn } = await serve('jwt');
+  await kv.authEnable();
+  const [root, app] = [await logIn('root'), await logIn('app')];
+  await side.answer(ask(auth.userChangePassword, { name: 'app', password: 'new' }), root);
+  await side.answer(ask(auth.authDisable, {}), root);
+  const value = { key: bytes('a') };
+  const create = ask(pb.Watch.method.watch, { requestUnion: { case: 'createRequest', value } });
+  const watches = [root, app].map((login) => side.open(create, login).messages);
+  await until('the watches', () => watches.every(({ length }) => length === 1));
+  await kv.authEnable();
+  await side.answer(ask(pb.KV.method.put, value), await logIn('root'));
+  await until('the outcomes', () => watches.every(({ length }) => length === 2));
+  expect(watches.map(([, next]) => next)).toMatchObject([{ events: [{}] }, { canceled: true }]);
+});

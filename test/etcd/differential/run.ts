@@ -33,6 +33,8 @@ export class Run {
   /** Each user's last tokens, which are used until they are rejected, and sometimes longer. */
   readonly #tokens = new Map<string, string[]>();
   readonly #revoked = new Set<string>();
+  /** Quorate's tokens for each user's current password. */
+  readonly #issued = new Map<string, (string | undefined)[]>();
   #isEnabled = false;
 
   constructor(sides: readonly [Side, Side], options: RunOptions) {
@@ -102,7 +104,9 @@ export class Run {
   async #watch(request: AnyRequest, user: string): Promise<Watched | undefined> {
     const reuse = this.#random.below(3) > 0;
     const watched = await this.watches.create(request, { user, logins: this.#logins(user), reuse });
-    if (watched && !this.#isEnabled && this.#options.login !== 'certificate') watched.user = '';
+    const { login } = this.#options;
+    const hasJwt = login === 'jwt' && this.#issued.get(user)?.includes(watched?.streams.token);
+    if (watched && !this.#isEnabled && login !== 'certificate' && !hasJwt) watched.user = '';
     // etcd cancels a compacted watch a moment later.
     await this.watches.compare();
     return watched;
@@ -142,6 +146,7 @@ export class Run {
     const answers = await Promise.all(this.#sides.map((side) => side.answer(request)));
     expect(answers).toMatchObject([{ token: expect.any(String) }, { token: expect.any(String) }]);
     this.#tokens.set(name, [answers[0]!.token, answers[1]!.token]);
+    this.#issued.set(name, [...(this.#issued.get(name) ?? []), answers[1]!.token]);
     this.#revoked.delete(name);
   }
 
@@ -151,8 +156,10 @@ export class Run {
       this.#passwords.set(json.name, json.password);
     if (name === 'UserDelete') this.#passwords.delete(json.name);
     const byToken = this.#options.login !== 'certificate';
-    if (byToken && (name === 'UserDelete' || name === 'UserChangePassword'))
+    if (byToken && (name === 'UserDelete' || name === 'UserChangePassword')) {
       this.#revoked.add(json.name);
+      this.#issued.delete(json.name);
+    }
     if (byToken && name === 'UserDelete')
       for (const watched of this.watches.live) if (watched.user === json.name) watched.user = '';
     if (this.#isEnabled) await this.watches.expectRevoked((watched) => this.#mayRead(watched));

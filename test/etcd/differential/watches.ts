@@ -14,6 +14,8 @@ import {
 interface Streams {
   readonly calls: readonly Call[];
   readonly user: string;
+  /** Quorate's token. */
+  readonly token: string | undefined;
   creates: number;
 }
 
@@ -46,7 +48,7 @@ export class Watches {
       for (const call of streams.calls) call.send!(request.json);
     } else {
       const calls = this.#sides.map((side, at) => side.open(request, logins[at]));
-      streams = { calls, user, creates: 0 };
+      streams = { calls, user, token: logins[1]!.token, creates: 0 };
       this.#streams.push(streams);
     }
     const { calls } = streams;
