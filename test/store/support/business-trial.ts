@@ -29,6 +29,8 @@ export class BusinessTrial {
   readonly #customers: string[];
   readonly #usesChildren: boolean;
   readonly #loops: boolean;
+  /** The events of the transaction yield to `keepFailed`, so a program that must lose none has only one of the two. */
+  readonly #limitsFailedRuns: boolean;
   #failuresLeft: number;
   #isRepaired = false;
   #isDown = false;
@@ -40,6 +42,7 @@ export class BusinessTrial {
     this.#usesChildren = world.below(2) === 0;
     this.#loops = world.below(2) === 0;
     this.#failuresLeft = world.below(2);
+    this.#limitsFailedRuns = this.#customers.length % 2 === 0;
   }
 
   async begin(client: Store): Promise<void> {
@@ -76,7 +79,10 @@ export class BusinessTrial {
       });
     });
 
-    const inbox = store.workflow('inbox', json(), { ...options, keepFailed });
+    const inbox = store.workflow('inbox', json(), {
+      ...options,
+      ...(this.#limitsFailedRuns && { keepFailed }),
+    });
     void inbox.work(async (_, run) => {
       const event = await run.waitFor<string>('entry', { timeoutMs: 300 });
       if (event !== undefined) await step(run, 'book', (key) => this.#handle(key, event));
@@ -99,7 +105,7 @@ export class BusinessTrial {
       const isRepeat = this.#count > 0 && below(4) === 0;
       const event = `event ${isRepeat ? below(this.#count) : this.#count++}`;
       const idempotencyKey = event;
-      if (below(2) === 0)
+      if (below(2) === 0 || this.#limitsFailedRuns)
         await inbox.sendOrStart('ada', 'entry', event, { start: null, idempotencyKey });
       else
         await client.transaction((tx) => {
