@@ -121,7 +121,7 @@ export class Batch {
     return kept;
   }
 
-  /** The keys of the outcomes that a job or step holds, and possibly others. */
+  /** The keys of the outcomes that a job holds, and possibly others. */
   *keysHeldBy(work: string): Iterable<ByteString> {
     yield* this.results.keys();
     yield* this.copy.results.heldBy(work) ?? [];

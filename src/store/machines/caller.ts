@@ -1,11 +1,12 @@
-/** Finds the handler or step that is calling a command. */
+/** Finds the handler that is calling a command. */
 import type { Core } from '../runtime/core.ts';
 import { type KeyKeeper, runningWork, type Work } from '../runtime/running-work.ts';
 import { callContexts } from '../workflows/call-context.ts';
 import type { IdempotencyKey } from './idempotency.ts';
 
 /**
- * Makes the caller the holder of a key that contains its id.
+ * Makes the calling job the holder of a key that contains its id, or that of its step. The step's own success
+ * does not end the key, because a retry of the run can start from that step.
  * @returns whether the caller is running work, whose commands may use the margin of a full store
  */
 export function noteCaller(
@@ -13,20 +14,21 @@ export function noteCaller(
   machine: KeyKeeper,
   key: IdempotencyKey | undefined,
 ): boolean {
-  const step = callContexts.current?.step?.work;
+  const step = callContexts.current?.step?.identity;
   const handler = runningWork.current;
-  if (key === undefined) return isRunning(step) || isRunning(handler);
-  // A step's id contains that of its job, so the step goes first.
-  const work =
-    [step, step?.init.job, handler].find((each) => each?.needs(key.text)) ??
-    runningWork.findUntracked(core.work, key.text);
-  if (work !== undefined && key.ttlMs === undefined) {
-    const { name, job } = work.init;
-    key.holder = job === undefined ? [name!] : [job.init.name!, name!];
-    work.keepers ??= new Set();
-    work.keepers.add(machine);
-  }
-  return isRunning(step) || isRunning(handler) || isRunning(work);
+  const isWork = isRunning(step?.job) || isRunning(handler);
+  if (key === undefined) return isWork;
+  const job = step?.job ?? handler?.job;
+  const holders = job?.needs(key.text, step?.id)
+    ? [job]
+    : runningWork.findUntracked(core.work, key.text);
+  if (key.ttlMs === undefined)
+    for (const holder of holders) {
+      key.holders.push(holder.init.name!);
+      holder.keepers ??= new Set();
+      holder.keepers.add(machine);
+    }
+  return isWork || holders.some(isRunning);
 }
 
 /** An async context outlives its handler, as in a timer that the handler has started. */

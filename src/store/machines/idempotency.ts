@@ -13,7 +13,7 @@ import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
 import type { Batch } from './batch.ts';
 import { inputDigest } from './input-digest.ts';
-import type { Holder, Kept } from './kept-results.ts';
+import type { Kept } from './kept-results.ts';
 import { folders } from './layout.ts';
 import type { Slips } from './slips.ts';
 
@@ -28,8 +28,8 @@ export class IdempotencyKey {
   readonly resultKey: ByteString;
   /** Set if the caller has chosen the lifetime. */
   readonly ttlMs: number | undefined;
-  /** The running work whose id the key contains. */
-  holder: Holder | undefined;
+  /** The names of the running jobs that need it. */
+  readonly holders: string[] = [];
   readonly #command: string;
   readonly #digests: number[] = [];
 
@@ -74,8 +74,8 @@ export class IdempotencyKey {
 
   /** @throws QuorateError `unsupported-value`, `value-too-large` */
   keep(batch: Batch, outcome: Outcome, { isStrict }: Slips): void {
-    const { ttlMs, holder } = this;
-    const holders = outcome.ok && holder !== undefined ? [holder] : [];
+    const { ttlMs } = this;
+    const holders = outcome.ok ? this.holders : [];
     batch.keepResult(this.resultKey, {
       outcome: encodeOutcome(outcome),
       digests: this.#digests,
@@ -87,10 +87,10 @@ export class IdempotencyKey {
 
   /** The first call may have come from a request, another job, or release 0.7. */
   #hold(batch: Batch, kept: Kept): void {
-    const { holder } = this;
-    if (holder === undefined || kept.holders === undefined) return;
-    if (kept.holders.some((each) => each.join() === holder.join())) return;
-    batch.rewriteResult(this.resultKey, { ...kept, holders: [...kept.holders, holder] });
+    if (kept.holders === undefined) return;
+    const holders = [...new Set([...kept.holders, ...this.holders])];
+    if (holders.length > kept.holders.length)
+      batch.rewriteResult(this.resultKey, { ...kept, holders });
   }
 
   #reused(): QuorateError {

@@ -9,20 +9,17 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import { resultHeapBytes } from './heap-size.ts';
 import { folders } from './layout.ts';
 
-/** Work that needs a key until it has succeeded: a job, or a job and its step. The success of either counts. */
-export type Holder = readonly string[];
-
 export interface Kept {
   /** As `encodeOutcome` returns it. */
   readonly outcome: Uint8Array;
   /** Includes the digest of the first call's input. Empty if that is unknown. */
   readonly digests: readonly number[];
-  /** Undefined if the caller has chosen the key's lifetime. */
-  readonly holders: readonly Holder[] | undefined;
+  /** The jobs that need the key until they have succeeded. Undefined if the caller has chosen its lifetime. */
+  readonly holders: readonly string[] | undefined;
 }
 
 /** Without `holders`, the caller has chosen the lifetime. */
-export type CallRecord = readonly [digests: readonly number[], holders?: readonly Holder[]];
+export type CallRecord = readonly [digests: readonly number[], holders?: readonly string[]];
 
 interface Stored {
   readonly value: unknown;
@@ -39,7 +36,7 @@ export class KeptResults {
   readonly #stored = new Map<ByteString, Stored>();
   /** By revision: the record that a commit's outcomes share. It stays while any of its keys does. */
   readonly #shared = new Map<number, { keys: number; record?: Stored }>();
-  /** The keys of the outcomes that each job and step holds. */
+  /** The keys of the outcomes that each job holds. */
   readonly #held = new Map<string, Set<ByteString>>();
 
   get(key: ByteString): (Kept & { readonly revision: number }) | undefined {
@@ -89,4 +86,4 @@ function recordOf(stored: Stored | undefined): CallRecord {
   return Array.isArray(stored?.value) ? (stored.value as unknown as CallRecord) : unknownCall;
 }
 
-const holdersIn = (stored: Stored | undefined): string[] => recordOf(stored)[1]?.flat() ?? [];
+const holdersIn = (stored: Stored | undefined): readonly string[] => recordOf(stored)[1] ?? [];

@@ -36,7 +36,7 @@ class KeyRelease extends MachineCall {
     const work = this.#work;
     for (const key of batch.keysHeldBy(work)) {
       const kept = batch.result(key);
-      const holders = kept?.holders?.filter((holder) => !holder.includes(work));
+      const holders = kept?.holders?.filter((holder) => holder !== work);
       if (holders?.length !== kept?.holders?.length)
         batch.rewriteResult(key, { ...kept!, holders });
       if (batch.isFull) break;

@@ -20,12 +20,12 @@ export interface WorkInit {
   /** The id that its handler sees, and a name that no other work has. A scheduled run and a `once` have neither. */
   readonly id?: string;
   readonly name?: string;
-  /** The job of a step. */
-  readonly job?: Work;
+  /** The job that has called a `once`. */
+  readonly job?: Work | undefined;
   isRunning(): boolean;
 }
 
-/** One call of a handler, or of a step's callback. */
+/** One call of a handler. */
 export class Work {
   readonly init: WorkInit;
   hasSucceeded = false;
@@ -38,10 +38,15 @@ export class Work {
     this.init = init;
   }
 
+  get job(): Work {
+    return this.init.job ?? this;
+  }
+
   /** Whether it may run again, and would then use this idempotency key. */
-  needs(key: string): boolean {
+  needs(key: string, stepId?: string): boolean {
     const { id } = this.init;
-    return id !== undefined && !this.hasSucceeded && key.includes(id);
+    if (id === undefined || this.hasSucceeded) return false;
+    return key.includes(id) || (stepId !== undefined && key.includes(stepId));
   }
 
   /** Call it once the store has recorded the success. */
@@ -81,22 +86,23 @@ class RunningWork {
   /** Calls a handler that has no id. */
   async run<Result>(handle: () => Result | Promise<Result>): Promise<Result> {
     let isRunning = true;
+    const work = new Work({ job: this.current?.job, isRunning: () => isRunning });
     try {
-      return await this.enter(new Work({ isRunning: () => isRunning }), handle);
+      return await this.enter(work, handle);
     } finally {
       isRunning = false;
     }
   }
 
-  /** A job that began before a machine was opened, as when it opens its own, is known only by its id. */
-  findUntracked({ attempts }: StoreWork, key: string): Work | undefined {
-    let found: Work | undefined;
+  /**
+   * A job that began before a machine was opened, as when it opens its own, is known only by its id. If the
+   * key contains several, any of those jobs may be the caller.
+   */
+  findUntracked({ attempts }: StoreWork, key: string): Work[] {
+    const found: Work[] = [];
     for (const ofWorker of attempts)
-      for (const { work } of ofWorker) {
-        if (work.period === this.#period || !work.needs(key)) continue;
-        // The key of job 12 also contains the id of job 1.
-        if (found === undefined || work.init.id!.length > found.init.id!.length) found = work;
-      }
+      for (const { work } of ofWorker)
+        if (work.period !== this.#period && work.needs(key)) found.push(work);
     return found;
   }
 

@@ -9,9 +9,13 @@ import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
-import { Work } from '../runtime/running-work.ts';
 import type { Call } from './branch.ts';
-import { type CallContext, type ContextUser, callContexts } from './call-context.ts';
+import {
+  type CallContext,
+  type ContextUser,
+  callContexts,
+  type StepIdentity,
+} from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import { postponeMsOf } from './pause-times.ts';
 import { type HostLink, runIdOf } from './step-host.ts';
@@ -28,7 +32,7 @@ export interface Attempt extends ContextUser {
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
   /** Set when its callback starts. */
-  work?: Work;
+  identity?: StepIdentity;
   /** Set by `postpone()`. */
   postponeMs?: number;
   /** That may have been meant for another step. */
@@ -210,8 +214,7 @@ export class StepCallbacks {
           attempt: attempt.number,
           writes: buffer.root(),
         };
-        const isRunning = (): boolean => this.#running.get(call) === running;
-        attempt.work = new Work({ id: given.id, name: given.id, job: host.work, isRunning });
+        attempt.identity = { id: given.id, job: host.work };
         const context = { branch: call.branch, step: attempt };
         const outcome = callContexts.run(attempt, context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(

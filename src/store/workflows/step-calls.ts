@@ -292,7 +292,6 @@ export class StepCalls {
       if (step !== undefined && step.failure === undefined) step = { ...step, result };
     }
     if (step === undefined) this.#noteLate(call, { durationMs, result }, true);
-    else if (step.failure === undefined) attempt.work?.succeeded(core.work);
     return step;
   }
 

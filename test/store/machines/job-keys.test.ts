@@ -56,7 +56,7 @@ describe('a key with the id of running work', () => {
     expect([...keysIn(t), ...storedKeys(t.cluster, 'call')]).toEqual([]);
   });
 
-  it('ends with its step, or with the run on another instance if it has the id of the run', async () => {
+  it("ends with its step's run, also on another instance", async () => {
     const t = await bankRig();
     const work = (store: Store, { commands }: typeof t.a) =>
       store.workflow('w').work(async (_, run) => {
@@ -72,10 +72,63 @@ describe('a key with the id of running work', () => {
     await t.within(1_000, t.store.close());
     void work(t.other, t.b);
     await t.pass(11 * minuteMs);
-    expect(keysIn(t)).toEqual(['add/run-x']);
+    expect(keysIn(t)).toHaveLength(2);
     await t.pass(5 * minuteMs);
     await passClosed(t, 10 * minuteMs);
     expect(keysIn(t)).toEqual([]);
+  });
+
+  it.each([{ keys: 'same' as const }, {}])(
+    'outlasts its step, which a retry with %o repeats',
+    async (options) => {
+      const t = await bankRig();
+      const work = (store: Store, { commands }: typeof t.a, ship: () => void) =>
+        store.workflow('w').work(async (_, run) => {
+          await run.step('pay', ({ id }) => commands.add(undefined, { idempotencyKey: id }));
+          await run.step('ship', ship, { attempts: 1 });
+        });
+      void work(t.store, t.a, fail);
+      // The step's id has this one in its escaped form.
+      await t.within(1_000, t.store.workflow('w').push(1, { id: 'a/b' }));
+      await passClosed(t, 7 * dayMs);
+      const store = t.cluster.open();
+      const again = await store.machine('bank', bank);
+      void work(store, again, () => {});
+      await t.within(1_000, store.workflow('w').retry('a/b', { from: 'pay', ...options }));
+      expect(await store.workflow('w').get('a/b')).toMatchObject({ state: 'completed' });
+      expect(await again.queries.count()).toBe(1);
+      await passClosed(t, 11 * minuteMs, store);
+      expect(keysIn(t)).toEqual([]);
+    },
+  );
+
+  it('is held by a job that calls the command inside once()', async () => {
+    const t = await bankRig();
+    void t.queue.work((_, { id }) => {
+      const add = () => t.a.commands.add(undefined, { idempotencyKey: id }).then(fail);
+      const failForGood = () => Promise.reject(new PermanentError('down'));
+      return t.store.once('outer', () => t.store.once('inner', add)).catch(failForGood);
+    });
+    await t.within(1_000, t.queue.push(1, { id: 'job' }));
+    await passClosed(t, dayMs);
+    expect(keysIn(t)).toEqual(['add/job']);
+  });
+
+  it("is held by a job that began before the machine, even if it contains another's id", async () => {
+    const t = rig();
+    const opened = t.sleep(500).then(() => t.store.machine('bank', bank));
+    void t.queue.work(
+      async (_, { id }) => {
+        const { commands } = await opened;
+        if (id === '12') return t.sleep(100);
+        await commands.add(undefined, { idempotencyKey: `${id}:user12` });
+        throw new PermanentError('down');
+      },
+      { concurrency: 2 },
+    );
+    await t.within(1_000, Promise.all(['7', '12'].map((id) => t.queue.push(1, { id }))));
+    await passClosed(t, dayMs);
+    expect(keysIn(t)).toEqual(['add/7:user12']);
   });
 
   it('is held by a repeat, until every job that uses it has succeeded', async () => {
