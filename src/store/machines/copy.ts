@@ -141,7 +141,10 @@ export class Copy {
   #takeCommit(key: ByteString, kv: KeyValue | undefined): void {
     setOrDelete(this.commits, key.slice(commitFolder.length), kv?.modRevision);
     if (kv === undefined) this.results.take(key, undefined);
-    else if (kv.value.length > 0) this.results.take(key, entryOf(kv, this.#prefixLength));
+    else if (kv.value.length > 0) {
+      const bytes = key.length + kv.value.length;
+      this.results.take(key, { value: latin1(kv.value), revision: kv.modRevision, bytes });
+    }
   }
 
   #takeData(kv: KeyValue, folderAt: number, exists: boolean): void {

@@ -4,7 +4,9 @@
  * A record is in another key, because release 0.7 rejects an outcome with further bytes. That release
  * writes no records, so one counts only if it has the revision of its outcome.
  */
+import { latin1Bytes } from '../../base/latin1.ts';
 import { thawValue } from '../../machine/frozen-value.ts';
+import { decodeValue } from '../../machine/value-reader.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { resultHeapBytes } from './heap-size.ts';
 import { folders } from './layout.ts';
@@ -83,7 +85,15 @@ export class KeptResults {
 }
 
 function recordOf(stored: Stored | undefined): CallRecord {
-  return Array.isArray(stored?.value) ? (stored.value as unknown as CallRecord) : unknownCall;
+  const value = stored?.value;
+  try {
+    // The record of a commit's key stays encoded, because only a repeat reads it.
+    const record = typeof value === 'string' ? decodeValue(latin1Bytes(value)) : value;
+    return Array.isArray(record) ? (record as unknown as CallRecord) : unknownCall;
+  } catch {
+    // A later release has written it.
+    return unknownCall;
+  }
 }
 
 const holdersIn = (stored: Stored | undefined): readonly string[] => recordOf(stored)[1] ?? [];

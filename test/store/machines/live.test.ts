@@ -187,6 +187,22 @@ it('lets a command and a query overtake the runs of many live queries', async ()
   expect(t.runs).toHaveLength(200);
 });
 
+it("takes one slice in each of the host's turns, until its tasks are overdue", async () => {
+  const t = await open();
+  const { clock } = t.cluster;
+  const runsAtSlices: number[] = [];
+  const nextSlice = clock.nextSlice.bind(clock);
+  vi.spyOn(clock, 'nextSlice').mockImplementation((callback) => {
+    runsAtSlices.push(t.runs.length);
+    nextSlice(callback);
+  });
+  slowDown(t);
+  for (const seat of numbers(200)) watch(t.a.live.seat(seat));
+  await t.pass(0);
+  expect(runsAtSlices[0]).toBeGreaterThan(5);
+  expect(runsAtSlices[0]).toBeLessThan(50);
+});
+
 it('ends the wait of a query for its turn by its timeout or signal, and never runs it', async () => {
   const t = await open();
   slowDown(t);

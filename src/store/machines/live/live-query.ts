@@ -8,6 +8,8 @@ import { ReadSet } from '../read-set.ts';
 import type { LiveTask, LiveTasks } from './live-tasks.ts';
 
 export interface LiveResult {
+  /** Counts the query's results. Each differs from the one before it. */
+  readonly number: number;
   readonly encoded: Uint8Array;
   /** As `freezeValue` returns it. */
   readonly frozen: unknown;
@@ -75,8 +77,9 @@ export class LiveQuery implements LiveTask {
     try {
       const value = this.#run(copy, reads);
       const encoded = encodeValue(value);
-      if (this.result === undefined || !equalBytes(encoded, this.result.encoded))
-        this.result = { encoded, frozen: freezeValue(value) };
+      const last = this.result;
+      if (last === undefined || !equalBytes(encoded, last.encoded))
+        this.result = { number: (last?.number ?? 0) + 1, encoded, frozen: freezeValue(value) };
       // The query itself may have aborted its last viewer.
       if (!this.#hasEnded) this.#follow(reads.revisions);
     } catch (error) {

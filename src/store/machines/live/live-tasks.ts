@@ -1,5 +1,6 @@
 /** Runs a store's live queries and delivers their results in order, a short slice at a time. */
 import type { Clock } from '../../../ports/clock.ts';
+import { endOfTurn, nextSlice } from '../../../ports/sleep.ts';
 import { callContexts } from '../../workflows/call-context.ts';
 
 export interface LiveTask {
@@ -9,12 +10,15 @@ export interface LiveTask {
 
 /** Far less than other bulk work gets, because a command waits for a slice in each of its several turns. */
 const slice = { ms: 0.1, tasks: 256 };
+/** Tasks that have waited this long get several slices in each of a busy host's turns. */
+const overdueMs = 100;
 
 export class LiveTasks {
   readonly #clock: Clock;
   #due: LiveTask[] = [];
   /** Reversed, and older than those that are due. */
   #taken: LiveTask[] = [];
+  #takenMs = 0;
   #isRunning = false;
 
   constructor(clock: Clock) {
@@ -32,22 +36,28 @@ export class LiveTasks {
   async #run(): Promise<void> {
     const clock = this.#clock;
     // Lets the rest of a commit arrive, and its caller go first.
-    await new Promise<void>((resolve) => clock.endOfTurn(resolve));
-    while (await this.#runSlice()) await new Promise<void>((resolve) => clock.nextSlice(resolve));
+    await endOfTurn(clock);
+    while (await this.#runSlice()) {
+      const isOverdue = clock.monotonicMs() - this.#takenMs > overdueMs;
+      await (isOverdue ? nextSlice(clock) : endOfTurn(clock));
+    }
   }
 
   /** Resolves to whether tasks may be left. */
   async #runSlice(): Promise<boolean> {
-    const endMs = this.#clock.monotonicMs() + slice.ms;
+    const startMs = this.#clock.monotonicMs();
     for (let left = slice.tasks; left > 0; left--) {
-      if (this.#taken.length === 0) [this.#taken, this.#due] = [this.#due.reverse(), []];
+      if (this.#taken.length === 0) {
+        [this.#taken, this.#due] = [this.#due.reverse(), []];
+        this.#takenMs = startMs;
+      }
       const task = this.#taken.pop();
       this.#isRunning = task !== undefined;
       if (task === undefined) return false;
       task.perform();
       // The viewer's loop runs now, so its time counts.
       await undefined;
-      if (this.#clock.monotonicMs() > endMs) break;
+      if (this.#clock.monotonicMs() > startMs + slice.ms) break;
     }
     return true;
   }

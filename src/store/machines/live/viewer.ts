@@ -73,8 +73,7 @@ class Viewer implements QueryViewer, LiveTask {
       this.#pulls.shift()!(Promise.reject(failure.error));
       return this.end();
     }
-    // The result may have changed, and changed back, while this viewer was busy.
-    const isSame = this.#last !== undefined && equalBytes(this.#last.encoded, result!.encoded);
+    const isSame = this.#last !== undefined && hasChangedBack(this.#last, result!);
     this.#last = result;
     if (!isSame) this.#pulls.shift()!({ done: false, value: thawValue(result!.frozen) });
   }
@@ -94,4 +93,9 @@ class Viewer implements QueryViewer, LiveTask {
     this.#query = this.#init.open();
     this.#query.join(this);
   }
+}
+
+/** Only a viewer that has skipped a result can miss a change, so those that keep up compare no bytes. */
+function hasChangedBack(seen: LiveResult, latest: LiveResult): boolean {
+  return latest.number > seen.number + 1 && equalBytes(seen.encoded, latest.encoded);
 }
