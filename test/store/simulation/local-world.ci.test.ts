@@ -131,8 +131,11 @@ it('sessions are read locally with a short staleMs, and through a bucket outage 
   const cache = store.cache('c', text, { ttlMs: 900_000, staleMs: 60_000 });
   const limiter = store.limiter('api', { points: 100, perMs: 60_000 });
   const page = async (sessions: LocalSessions, loaded = 'new'): Promise<unknown> => {
-    sessions.entering = { stamp: 'same', stamper: () => 'same' };
-    await sessions.touch('id', (await sessions.get('id'))!);
+    const visit = { stamp: 'same', stamper: () => 'same' };
+    sessions.entering = visit;
+    const session = (await sessions.get('id'))!;
+    sessions.stampFor(visit, session);
+    await sessions.touch('id', session);
     return (await limiter.take('k')).allowed && cache.getOrSet('k', () => loaded);
   };
   const shown = (sessions: LocalSessions) => cluster.run(page(sessions).catch(({ code }) => code));
@@ -142,7 +145,8 @@ it('sessions are read locally with a short staleMs, and through a bucket outage 
     await cluster.pass(100);
     await cluster.run(page(short, 'old'));
   }
-  expect(localStateOf(store.core).copies[0]).toMatchObject({ hits: 20, misses: 0 });
+  // The first request shows that sessions are not saved all the time.
+  expect(localStateOf(store.core).copies[0]).toMatchObject({ hits: 19, misses: 1 });
 
   cluster.bucket.cutOff.add('*');
   for (let round = 0; round < 11; round++) {
