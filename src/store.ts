@@ -130,7 +130,9 @@ export type { Transaction } from './store/keys/transaction.ts';
 export type { EventOptions, LifetimeOptions, Writes } from './store/keys/write-buffer.ts';
 export type { Cache, CacheOptions, GetOrSetOptions, Invalidation } from './store/local/cache.ts';
 export type { Limiter, LimiterOptions, LimiterTuning, TakeOptions } from './store/local/limiter.ts';
+export type { LockHandle, LockHandleOptions } from './store/locks/handle.ts';
 export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
+export type { HeldLocks } from './store/locks/lock-set.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { StoreCommandContext } from './store/machines/context.ts';
 export { machine } from './store/machines/define.ts';
@@ -147,9 +149,13 @@ export type {
   OpenStoreOptions,
   SharedStoreOptions,
 } from './store/open-options.ts';
+export type { LiveConcurrency } from './store/queues/concurrency.ts';
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
-export type { ListOptions, Queue } from './store/queues/queue.ts';
+export type { ListedItem, ListOptions } from './store/queues/listing.ts';
+export type { PurgeOptions } from './store/queues/purge.ts';
+export type { Queue } from './store/queues/queue.ts';
+export type { RescheduleOptions } from './store/queues/reschedule.ts';
 export type { SendOrStartOptions } from './store/queues/send-or-start.ts';
 export type { AttemptInfo, HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
 export type {

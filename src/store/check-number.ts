@@ -52,3 +52,8 @@ export function wholeSeconds(ms: number | undefined): number | undefined {
 }
 
 export { durationMsMax };
+
+/** Undoes {@link wireCount}. */
+export function countOfWire(count: number): number {
+  return count === Number.MAX_SAFE_INTEGER ? Number.POSITIVE_INFINITY : count;
+}

@@ -28,14 +28,16 @@ import {
 import { Flushes } from './flush.ts';
 import { healthOf, type StoreHealth } from './health.ts';
 import type { QueueOptions } from './items/options.ts';
-import { keyBytes, namedKey } from './key-layout.ts';
+import { keyBytes } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
 import { Cache, type CacheOptions } from './local/cache.ts';
 import { Limiter, type LimiterOptions } from './local/limiter.ts';
+import { acquireHandle, type LockHandle, type LockHandleOptions } from './locks/handle.ts';
 import { lead } from './locks/lead.ts';
-import { type Held, type SemaphoreOptions, withLock } from './locks/lock.ts';
+import type { Held, SemaphoreOptions } from './locks/lock.ts';
+import { type HeldLocks, withLocks } from './locks/lock-set.ts';
 import { type OnceOptions, once, type Run } from './locks/once.ts';
 import type { StoreCommandContext } from './machines/context.ts';
 import { deleteMachine } from './machines/deletion.ts';
@@ -140,6 +142,12 @@ export class Store extends Keyspace<string> {
     return this.#core.client.backend.served;
   }
 
+  /** Runs `work` under up to 100 locks. Callers that take all their names in one call cannot deadlock. */
+  lock<Result>(
+    names: readonly string[],
+    work: (held: HeldLocks) => Result | Promise<Result>,
+    options?: SemaphoreOptions,
+  ): Promise<Result>;
   /**
    * Acquires a distributed lock, runs `work`, and releases the lock.
    *
@@ -164,9 +172,36 @@ export class Store extends Keyspace<string> {
   lock<Result>(
     name: string,
     work: (held: Held) => Result | Promise<Result>,
+    options?: SemaphoreOptions,
+  ): Promise<Result>;
+  lock<Result>(
+    names: string | readonly string[],
+    work: (held: never) => Result | Promise<Result>,
     options: SemaphoreOptions = {},
   ): Promise<Result> {
-    return withLock(this.#core, namedKey('lock', name), work, options);
+    return withLocks(this.#core, names, work, options);
+  }
+
+  /**
+   * Acquires a lock, and holds it until you release the handle or this process ends. In a workflow,
+   * call it only inside a step.
+   *
+   * @throws QuorateError `lock-taken` after `waitMs`, `invalid-config`, `invalid-name`, `aborted`, `closing`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * const store = memoryStore();
+   * await using held = await store.acquire('invoice/42', { waitMs: 5_000 });
+   * await store.put('invoices/42', 'paid', { holding: held });
+   * ```
+   */
+  acquire(name: string, options?: LockHandleOptions): Promise<LockHandle & Held>;
+  /** Acquires up to 100 locks, or none. Callers that take all their names in one call cannot deadlock. */
+  acquire(names: string | readonly string[], options?: LockHandleOptions): Promise<LockHandle>;
+  acquire(names: string | readonly string[], options: LockHandleOptions = {}): Promise<LockHandle> {
+    return acquireHandle(this.#core, names, options);
   }
 
   /**

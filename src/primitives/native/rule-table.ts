@@ -29,6 +29,7 @@ import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '
 import { deferRun, whenLaneReady } from '../queue/newer-code.ts';
 import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
+import { rescheduleItem } from '../queue/reschedule.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
 import { onTicketTimer } from '../queue/tickets.ts';
 import { onStoppingTimer, reportStopping, whenStopped } from '../queue/wind-down.ts';
@@ -76,7 +77,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [getCounter, addToCounter, setCounter, takeLimit, takeQuota, resetLimit, countHits],
   [acquireLock, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, extendClaim, whenReady],
-  [configureQueue, retryItem, discardItem, cancelItem],
+  [configureQueue, retryItem, discardItem, cancelItem, rescheduleItem],
   [purgeItems, subscribeHook, trimNotices, awaitItems, stopAwaiting, whenRegularReady],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],

@@ -30,6 +30,10 @@ export interface ItemRun extends Run {
   readonly name?: string | undefined;
   /** 1 for the first attempt. */
   readonly attempt: number;
+  /** How many attempts the item has: its own `attempts`, or else the queue's. May be Infinity. */
+  readonly attemptsMax: number;
+  /** When the item was pushed, derived from cluster time and this process's clock. Undefined on plain etcd. */
+  readonly pushedAt: Date | undefined;
   /**
    * Publishes progress, as JSON of up to 16 KiB, and restarts the visibility timeout. It need not be
    * awaited: a failure is also logged.

@@ -42,7 +42,10 @@ export interface SemaphoreOptions extends LockOptions {
 }
 
 export const lockOptionNames: NamesOf<LockOptions> = { signal: 'signal', waitMs: 'number' };
-const semaphoreOptionNames: NamesOf<SemaphoreOptions> = { ...lockOptionNames, permits: true };
+export const semaphoreOptionNames: NamesOf<SemaphoreOptions> = {
+  ...lockOptionNames,
+  permits: true,
+};
 
 /** A lock that is held until it is released. */
 export interface HeldLock extends Held {
@@ -58,7 +61,7 @@ interface Place extends Contender {
   readonly granted: boolean;
 }
 
-type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
+export type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
   readonly signal?: CancelSignal | undefined;
 };
 
@@ -72,17 +75,21 @@ export function runLockTask<Result>(
   return pendingBytes.reserve(kind) ?? tasks.run(task, false, () => pendingBytes.unreserve(kind));
 }
 
-/** @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`; or what `work` throws */
-export function withLock<Result>(
+/**
+ * @param key names the locks in errors and traces
+ * @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`; or what `work` throws
+ */
+export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release'>, Result>(
   core: Core,
   key: string,
-  work: (held: Held) => Result | Promise<Result>,
+  take: () => Promise<Taken>,
+  work: (held: Taken) => Result | Promise<Result>,
   options: SemaphoreOptions,
 ): Promise<Result> {
   return runLockTask(core, 'lock', async () => {
     checkOptions(options, semaphoreOptionNames, core.isStrict);
     checkWork(work);
-    const held = await traceLockWait(key, () => acquire(core, key, options, true));
+    const held = await traceLockWait(key, take);
     let result: Result;
     try {
       core.tasks.throwIfEnding();
@@ -91,18 +98,20 @@ export function withLock<Result>(
       await held.release();
     }
     if (!held.lost) return result;
-    throw new QuorateError(
-      'lock-lost',
-      `${key} was lost while its handler ran: the session expired or was revoked`,
-      { details: { key } },
-    );
+    throw lockLost(key);
   });
+}
+
+export function lockLost(key: string): QuorateError {
+  const text = `${key} was lost while its handler ran: the session expired or was revoked`;
+  return new QuorateError('lock-lost', text, { details: { key } });
 }
 
 /**
  * Waits for the lock.
  * @param isDrained `close()` waits for the caller when it drains, except while the caller waits for
  * other holders
+ * @param sinceMs when `waitMs` began to count, on the monotonic clock
  * @throws QuorateError `lock-taken`, `timeout`, `aborted`, `closing`
  */
 export async function acquire(
@@ -110,17 +119,18 @@ export async function acquire(
   key: string,
   options: AcquireOptions,
   isDrained = false,
+  sinceMs = core.clock.monotonicMs(),
 ): Promise<HeldLock> {
   const { client, clock } = core;
   const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
   checkNumber('waitMs', waitMs);
   checkInteger('permits', permits, 1, 10_000);
+  const untilMs = sinceMs + waitMs;
   // `waitMs` bounds the wait for other holders, not for the cluster.
   const deadline = new Deadline(
     { clock, closed: core.tasks.ending },
     { signal, timeoutMs: waitMs + client.timeoutMs },
   );
-  const untilMs = clock.monotonicMs() + waitMs;
   const prefix = `${fromText(key)}/`;
   const { interrupted } = core.tasks;
   const isFromHook = interrupted.aborted;

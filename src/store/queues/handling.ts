@@ -3,6 +3,7 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
+import { countOfWire } from '../check-number.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { jsonText } from '../keys/formats.ts';
@@ -63,11 +64,16 @@ export class Handling<
 
   /** The handler's second argument. */
   createRun(key: string): ItemRun {
-    const { attempt, claim, context } = this.host;
+    const { attempt, claim, context, details } = this.host;
+    const { clock, executor } = context.core;
+    // The response to the claim has just updated the cluster time.
+    const offsetMs = clock.wallMs() - executor.cluster.nowMs;
     const run = {
       id: runIdOf(this.host),
-      name: this.host.details.name,
+      name: details.name,
       attempt,
+      attemptsMax: countOfWire(details.attemptsMax ?? context.policy.attempts),
+      pushedAt: details.pushedMs === undefined ? undefined : new Date(details.pushedMs + offsetMs),
       key: claim.key === undefined ? key : toText(claim.key),
       fencingToken: claim.token,
       writes: this.writes.root(),

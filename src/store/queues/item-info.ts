@@ -6,6 +6,7 @@ import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
 import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
 import { keyOf, type Step } from '../../primitives/workflow/step-record.ts';
+import { countOfWire } from '../check-number.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, type Json } from '../keys/formats.ts';
@@ -67,6 +68,10 @@ export interface ItemInfo<Value> extends ErrorDetails {
   /** Undefined if the payload does not match the queue's format, or was dropped in a full store. */
   readonly value: Value | undefined;
   readonly attempts: number;
+  /** The `attempts`, `retryMs` and `backoff` that it was pushed with. Without them, the worker's apply. */
+  readonly attemptsMax?: number;
+  readonly retryMs?: number;
+  readonly backoff?: 'fixed' | 'exponential';
   readonly priority: number;
   readonly group: string | undefined;
   /** The name of the application instance that ran the latest attempt. */
@@ -170,6 +175,9 @@ export async function itemInfo<Value>(
     state,
     value,
     attempts,
+    ...(item.attemptsMax !== undefined && { attemptsMax: countOfWire(item.attemptsMax) }),
+    ...(item.retryMs !== undefined && { retryMs: item.retryMs }),
+    ...(item.backoff !== undefined && { backoff: item.backoff }),
     priority,
     group: item.group && nameOfWire(item.group),
     by,

@@ -2,6 +2,7 @@
 import { warnOnce } from '../../base/warnings.ts';
 import type { ItemOptions } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { isCalledBy } from '../runtime/async-stack.ts';
 import { callContexts } from '../workflows/call-context.ts';
 
 /**
@@ -23,12 +24,6 @@ export function warnAboutRunningId(
   );
 }
 
-/** Async context for every handler would slow all promises down before Node 24, just for a warning. */
 function isInHandler(): boolean {
-  if (callContexts.current !== undefined) return true;
-  const { stackTraceLimit } = Error;
-  Reflect.set(Error, 'stackTraceLimit', 50);
-  const { stack } = new Error();
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return String(stack).includes('handleQueueItem');
+  return callContexts.current !== undefined || isCalledBy('handleQueueItem');
 }

@@ -1,22 +1,43 @@
 /** `queue.purge()`, which takes several commands. */
+import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
+import { sortable } from '../../primitives/byte-string.ts';
 import { trimNotices } from '../../primitives/queue/hooks.ts';
+import { queueStats } from '../../primitives/queue/inspect.ts';
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
-import { type Purged, purgeItems } from '../../primitives/queue/manage.ts';
+import { type Purged, purgeableStates, purgeItems } from '../../primitives/queue/manage.ts';
+import { durationOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { withOutcome } from '../runtime/failures.ts';
-import { fenceOf, type WriteOptions } from '../runtime/options.ts';
+import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
+
+/** Options of `purge()`. */
+export interface PurgeOptions extends WriteOptions {
+  /** Deletes only the items that have been in their state for at least this long. Default: all. */
+  readonly olderThanMs?: number | undefined;
+}
 
 /** Returns the number of deleted items. */
 export async function purgeQueue(
   { core: { executor }, queue }: Pick<QueueContext, 'core' | 'queue'>,
   state: Exclude<ItemState, 'running'>,
-  options: WriteOptions,
+  options: PurgeOptions,
 ): Promise<number> {
+  checkOptionsStrictly(options, { ...writeOptionNames, olderThanMs: true });
+  if (!purgeableStates.includes(state))
+    throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
   const holding = fenceOf(options.holding);
+  const { olderThanMs } = options;
   let deleted = 0;
   let until: string | undefined;
   let trim: Purged['trim'];
+  if (olderThanMs !== undefined) {
+    // `null` must not count as 0, which would delete everything.
+    const ageMs = durationOf('olderThanMs', olderThanMs ?? Number.NaN);
+    const { nowMs } = await executor.run(queueStats, queue, options);
+    // An index entry starts with the time at which its item entered the state.
+    until = sortable(Math.max(0, Math.floor(nowMs - ageMs) + 1));
+  }
   try {
     do {
       const args = { queue, state, until, holding };
@@ -24,7 +45,8 @@ export async function purgeQueue(
       deleted += value.count;
       until = value.until;
       // The store may stop being full halfway, with the remaining items copied to the hook's calls.
-      trim ??= value.trim;
+      // Trimming affects all of them, so it would also take the payloads of younger items.
+      if (olderThanMs === undefined) trim ??= value.trim;
     } while (until !== undefined);
     // In this order, a call that becomes due meanwhile is not missed.
     for (const calls of ['delayed', 'waiting'] as const)

@@ -3,27 +3,20 @@
  * its item, so they take effect exactly once.
  */
 
-import {
-  checkOptions,
-  checkOptionsStrictly,
-  type NamesOf,
-  wrongValue,
-} from '../../base/known-options.ts';
+import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { write } from '../../primitives/keys.ts';
-import { getItem, listItems, type Page } from '../../primitives/queue/inspect.ts';
-import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
+import { getItem } from '../../primitives/queue/inspect.ts';
+import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import {
   cancelItem,
   configureQueue,
   discardItem,
-  purgeableStates,
   retryItem,
 } from '../../primitives/queue/manage.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import { sendEvent } from '../../primitives/workflow/steps.ts';
-import { checkNumber } from '../check-number.ts';
 import type { ItemRun, Jsonified } from '../items/item-run.ts';
 import {
   durationOf,
@@ -57,7 +50,6 @@ import {
   type PreparedPush,
   WriteBuffer,
 } from '../keys/write-buffer.ts';
-import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import {
@@ -72,6 +64,7 @@ import { checkWork } from '../runtime/task-tracker.ts';
 import { Schedules } from '../stored-schedules/schedules.ts';
 import { runSchedules } from '../stored-schedules/waker.ts';
 import { tracePush } from '../tracing.ts';
+import { concurrencyOf } from './concurrency.ts';
 import { describeEvent } from './describe-event.ts';
 import { hooksOf, runHook, subscribe } from './hooks.ts';
 import type { ItemHandler } from './item-attempt.ts';
@@ -83,32 +76,18 @@ import {
   queueInfo,
 } from './item-info.ts';
 import { listenersOf } from './listeners.ts';
+import { type ListedItem, type ListOptions, listOf } from './listing.ts';
 import { warnAboutRunningId } from './own-push.ts';
 import { PendingPush } from './pending-push.ts';
-import { purgeQueue } from './purge.ts';
+import { type PurgeOptions, purgeQueue } from './purge.ts';
 import { describePush } from './push-args.ts';
+import { type RescheduleOptions, reschedule } from './reschedule.ts';
 import { resultOf } from './result-watch.ts';
 import { type SendOrStartOptions, sendOrStartRun } from './send-or-start.ts';
 import { StoredSettings } from './stored-settings.ts';
 import { type QueueWorkOptions, workOptionNames } from './work-options.ts';
 import { Worker } from './worker.ts';
 import { workerSignals } from './worker-signals.ts';
-
-/** Options of `list()`. */
-export interface ListOptions extends CallOptions {
-  /** The most items to return. Default: all. */
-  readonly limit?: number;
-  /** Newest first. Default false. */
-  readonly reverse?: boolean;
-}
-
-const listOptionNames: NamesOf<ListOptions> = {
-  ...callOptionNames,
-  limit: 'number',
-  reverse: true,
-};
-const concurrencyMax = 10_000;
-const pageItems = 100;
 
 /** A job queue that any instance can push to and work on. */
 export class Queue<Value, Given = Value> {
@@ -216,8 +195,8 @@ export class Queue<Value, Given = Value> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     checkOptions(options, workOptionNames, this.#isStrict());
     checkWork(work);
-    const { concurrency = 1, signal } = options;
-    checkNumber('concurrency', concurrency, { min: 1, max: concurrencyMax });
+    const { concurrency: given = 1, signal } = options;
+    const concurrency = concurrencyOf(this.#context, given);
     const { core, name } = this.#context;
     const read = this.#leniently;
     const drainMs = read('drainMs', options.drainMs, durationOf) ?? 0;
@@ -227,7 +206,7 @@ export class Queue<Value, Given = Value> {
     const listeners = listenersOf(this.#context, options, read);
     const { quit, stop, isDrainEnding, dispose } = workerSignals(core, signal, drainMs);
     const shared = {
-      concurrency: Math.floor(concurrency),
+      concurrency,
       abandonAfterMs,
       quit,
       stop,
@@ -303,31 +282,8 @@ export class Queue<Value, Given = Value> {
   }
 
   /** The items in a state, in the order in which they entered it. Pages are read as they are needed. */
-  async *list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ItemInfo<Value>, void> {
-    checkOptions(options, listOptionNames, this.#isStrict());
-    if (!itemStates.includes(state))
-      throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
-    checkNumber('limit', options.limit);
-    const { core, queue } = this.#context;
-    let cursor: string | undefined;
-    for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0; ) {
-      const args = {
-        queue,
-        state,
-        cursor,
-        limit: Math.min(left, pageItems),
-        reverse: Boolean(options.reverse),
-      };
-      const reply: Reply<Page> = await core.executor.run(listItems, args, options);
-      // Convert the whole page now: its dates depend on the clock, which moves on under a slow
-      // consumer.
-      yield* await Promise.all(
-        reply.value.items.map((item) => itemInfo(this.#context, item, reply)),
-      );
-      left -= reply.value.items.length;
-      cursor = reply.value.cursor;
-      if (cursor === undefined) return;
-    }
+  list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ListedItem<Value>, void> {
+    return listOf(this.#context, state, options);
   }
 
   /** The dead-lettered items, oldest first. */
@@ -368,12 +324,19 @@ export class Queue<Value, Given = Value> {
    * as cancelled. `timeoutMs` applies to each request.
    * @returns how many were deleted
    */
-  async purge(state: Exclude<ItemState, 'running'>, options: WriteOptions = {}): Promise<number> {
+  async purge(state: Exclude<ItemState, 'running'>, options: PurgeOptions = {}): Promise<number> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
-    checkOptionsStrictly(options, writeOptionNames);
-    if (!purgeableStates.includes(state))
-      throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
     return purgeQueue(this.#context, state, options);
+  }
+
+  /**
+   * Changes when a waiting or delayed item is due, also during a backoff. It keeps everything else.
+   * @returns false if the item is unknown, finished, running, sleeping, between steps or waiting for newer code
+   * @throws QuorateError `invalid-config`, and `native-store-required` until the rollback window has ended
+   */
+  async reschedule(id: string, options: RescheduleOptions): Promise<boolean> {
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
+    return reschedule(this.#context, this.#settings, idText(id), options);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** The options of a worker, and the types of the hooks among them. */
 import type { NamesOf } from '../../base/known-options.ts';
 import type { ItemRun } from '../items/item-run.ts';
+import type { LiveConcurrency } from './concurrency.ts';
 import type { ItemInfo } from './item-info.ts';
 
 /** What `onFailed` and `onCancelled` receive besides the item. `writes` commit when the hook returns. */
@@ -25,8 +26,11 @@ export type Listeners = {
 
 /** Options of `work()`. */
 export interface QueueWorkOptions<Value = unknown> {
-  /** The most handlers that this worker runs at once, up to 10,000. Default 1. */
-  readonly concurrency?: number;
+  /**
+   * The most handlers that this worker runs at once, up to 10,000. It follows a `Setting`, whose
+   * value 0 pauses this worker. Lowering it aborts nothing. Default 1.
+   */
+  readonly concurrency?: number | LiveConcurrency;
   /** Stops the worker and aborts the signals of its handlers. Default: none. */
   readonly signal?: AbortSignal;
   /** After `signal` has fired, how long running handlers may go on before theirs fire. Default 0. */
@@ -52,7 +56,7 @@ export interface QueueWorkOptions<Value = unknown> {
 }
 
 export const workOptionNames: NamesOf<QueueWorkOptions> = {
-  concurrency: 'number',
+  concurrency: true,
   signal: 'signal',
   drainMs: true,
   abandonAfterMs: true,

@@ -15,6 +15,7 @@ import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
+import type { LiveConcurrency } from './concurrency.ts';
 import { FreedIds } from './freed-ids.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
@@ -24,7 +25,7 @@ import type { Listeners } from './work-options.ts';
 import type { WorkerSignals } from './worker-signals.ts';
 
 export interface WorkerOptions extends WorkerSignals {
-  readonly concurrency: number;
+  readonly concurrency: LiveConcurrency;
   readonly abandonAfterMs: number;
 }
 
@@ -43,7 +44,7 @@ export class Worker implements AttemptOwner {
   readonly keptRuns: AttemptOwner['keptRuns'] = new KeptRuns();
   readonly listeners: Listeners;
   readonly oldCode: OldCode;
-  readonly #concurrency: number;
+  readonly #concurrency: LiveConcurrency;
   readonly #quit: CancelController;
   readonly freedIds: FreedIds;
   readonly #stop: CancelController;
@@ -61,6 +62,8 @@ export class Worker implements AttemptOwner {
   /** How strictly the queue's next item must run alone, as one of `isolations`. */
   #needed: number = isolations.none;
   #featureCheckAtMs: number;
+  /** Ends the latest wait for an item. */
+  #poll: CancelController | undefined;
   #session: Session | undefined;
   #unlistenSession = (): void => {};
   #onChange: (() => void) | undefined;
@@ -78,7 +81,7 @@ export class Worker implements AttemptOwner {
     this.#concurrency = concurrency;
     this.abandonAfterMs = abandonAfterMs;
     this.#featureCheckAtMs = context.core.clock.monotonicMs() + featureCheckMs;
-    this.isDrainEnding = () => isDrainEnding() || this.#isPaused;
+    this.isDrainEnding = () => isDrainEnding() || context.core.tasks.windDown.pauses(context.queue);
     this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
@@ -95,7 +98,8 @@ export class Worker implements AttemptOwner {
   }
 
   get #isPaused(): boolean {
-    return this.context.core.tasks.windDown.pauses(this.context.queue);
+    const { core, queue } = this.context;
+    return this.#concurrency.value === 0 || core.tasks.windDown.pauses(queue);
   }
 
   /** Resolves after the quit signal, once every attempt is reported. */
@@ -106,7 +110,12 @@ export class Worker implements AttemptOwner {
       this.#changed();
     });
     whenFired([this.#quit], () => this.#changed());
-    const unlistenPause = core.tasks.windDown.onChange(() => this.#changed());
+    const onLimitChange = (): void => {
+      if (this.#isPaused) this.#poll?.fire(undefined);
+      this.#changed();
+    };
+    const unlistenPause = core.tasks.windDown.onChange(onLimitChange);
+    const unlistenConcurrency = this.#concurrency.onChange(onLimitChange);
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
     );
@@ -131,6 +140,7 @@ export class Worker implements AttemptOwner {
     core.work.attempts.delete(this.#attempts);
     unregister();
     unlistenPause();
+    unlistenConcurrency();
     this.#unlistenSession();
   }
 
@@ -148,11 +158,21 @@ export class Worker implements AttemptOwner {
     this.#changed();
   }
 
+  /** Only a frame on the stack of a workflow's handler: `locks/handle.ts` looks for its name. */
+  async handleWorkflowRun(attempt: ItemAttempt, body: Uint8Array): Promise<void> {
+    await attempt.handleQueueItem(body);
+  }
+
   #freeSlots(): number {
     if (this.#isolation > isolations.none || this.#isPaused) return 0;
     // Native commands apply in order, so a claim may follow completions that have not committed yet.
-    const claimsMax = this.#concurrency * (this.context.core.executor.cluster.isNative ? 2 : 1);
-    return Math.min(this.#concurrency - this.#handlers, claimsMax - this.#attempts.size, claimMax);
+    const claimsMax =
+      this.#concurrency.value * (this.context.core.executor.cluster.isNative ? 2 : 1);
+    return Math.min(
+      this.#concurrency.value - this.#handlers,
+      claimsMax - this.#attempts.size,
+      claimMax,
+    );
   }
 
   async #round(): Promise<void> {
@@ -190,16 +210,14 @@ export class Worker implements AttemptOwner {
   async #untilReady(): Promise<void> {
     if (this.#isPaused) return;
     const ended = new CancelController();
-    const listeners = [
-      whenFired([this.#quit], (reason) => ended.fire(reason)),
-      this.context.core.tasks.windDown.onChange(() => this.#isPaused && ended.fire(undefined)),
-    ];
+    const unlisten = whenFired([this.#quit], (reason) => ended.fire(reason));
+    this.#poll = ended;
     try {
       await untilReady(this.context, ended);
     } catch (error) {
       if (!ended.aborted) throw error;
     } finally {
-      for (const unlisten of listeners) unlisten();
+      unlisten();
     }
   }
 
@@ -332,7 +350,10 @@ export class Worker implements AttemptOwner {
           'a queue item was running when its worker died; retrying it alone',
         );
       }
-      void attempt.handleQueueItem(blobs[details.blob]!);
+      const body = blobs[details.blob]!;
+      void (this.context.workflow
+        ? this.handleWorkflowRun(attempt, body)
+        : attempt.handleQueueItem(body));
     }
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;

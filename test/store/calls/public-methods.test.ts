@@ -32,6 +32,7 @@ const classes = {
     open: (store) => store,
     effects: {
       lock: (store) => store.lock('l', nothing),
+      acquire: (store) => store.acquire('l'),
       lead: (store) => store.lead('l', nothing),
       once: (store) => store.once('o', nothing),
       deleteMachine: (store) => store.deleteMachine('other'),
@@ -91,6 +92,7 @@ const classes = {
       retry: (queue) => queue.retry('a'),
       discard: (queue) => queue.discard('a'),
       cancel: (queue) => queue.cancel('a'),
+      reschedule: (queue) => queue.reschedule('a', { delayMs: 1 }),
       send: (queue) => queue.send('a', 'event'),
       purge: (queue) => queue.purge('failed'),
       pause: (queue) => queue.pause(),

@@ -274,7 +274,7 @@ describe('purge', () => {
     const result = t.queue.result(id);
     await t.pass(100);
     await rejects(t.queue.purge('running' as never), 'invalid-config', 'state');
-    await rejects(t.queue.purge('sleeping', { olderThanMs: 1 } as never), 'invalid-config');
+    await rejects(t.queue.purge('sleeping', { newerThanMs: 1 } as never), 'invalid-config');
     expect(await t.queue.purge('sleeping')).toBe(1);
     await rejects(t.within(1, result), 'item-cancelled');
     expect([t.seen, await t.queue.get(id)]).toEqual([[id], undefined]);

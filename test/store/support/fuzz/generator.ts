@@ -373,6 +373,7 @@ export class EntryGenerator {
     ],
     ['discard', () => [this.#item()]],
     ['cancel', () => [this.#item()]],
+    ['reschedule', () => [{ ...this.#item(), delayMs: this.#pick([0, 0, 1, 500, 60_000]) }]],
     [
       'purge',
       () => [

@@ -94,6 +94,7 @@ function namedErrors(test: Define): void {
       ['list', () => queue.list('waiting').next()],
       ['list', () => queue.list('failed', { reverse: true }).next()],
       ['cancel', () => queue.cancel('a')],
+      ['reschedule', () => queue.reschedule('a', { delayMs: 1 })],
       ['send', () => queue.send('a', 'e')],
       ['paused', () => queue.pause()],
       ['paused', () => queue.resume()],

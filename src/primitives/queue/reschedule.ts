@@ -1,0 +1,40 @@
+/** The store operation that changes when an item is due. */
+import { checkFence, fenceShape } from '../fence.ts';
+import * as is from '../shape.ts';
+import { rule } from '../view.ts';
+import { journalOf } from '../workflow/journal.ts';
+import { delayReasonOf } from './delay-reason.ts';
+import { openNativeQueue } from './open-queue.ts';
+import type { RecordItem } from './queue-state.ts';
+import type { RecordLayout } from './record-layout.ts';
+
+/** Makes an item due after the delay, and changes nothing else. Returns whether the item could be moved. */
+export const rescheduleItem = rule({
+  name: 'reschedule',
+  since: 'rescheduling',
+  args: is.object({
+    queue: is.name,
+    id: is.name,
+    delayMs: is.duration,
+    holding: is.optional(fenceShape),
+  }),
+  run(view, { queue, id, delayMs, holding }): boolean {
+    const layout = openNativeQueue(view, 'write', queue, 'reschedule()');
+    checkFence(view, holding);
+    const item = layout.unfinished(id);
+    if (item === undefined || !isMovable(layout, item)) return false;
+    if (item.state === 'waiting') {
+      if (delayMs > 0) layout.requeueInTurn(item, delayMs);
+    } else if (delayMs > 0) layout.reindex(item, {}, delayMs);
+    else layout.wakeWithNewTurn(item);
+    return true;
+  },
+});
+
+/** Between steps, the run's journal decides when it goes on. While it waits for newer code, a deploy does. */
+function isMovable(layout: RecordLayout, item: RecordItem): boolean {
+  if (item.isSetAside || item.deferredMs !== undefined) return false;
+  if (item.state === 'waiting') return !item.hasSteps || item.startedMs === undefined;
+  const reason = delayReasonOf(layout.name, item, journalOf(layout, item));
+  return reason === 'start' || reason === 'retry';
+}

@@ -1,0 +1,95 @@
+/** `store.acquire()`: locks without a callback. A handle counts as a running handler until it is released. */
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { after } from '../../ports/sleep.ts';
+import { checkNumber } from '../check-number.ts';
+import { isCalledBy } from '../runtime/async-stack.ts';
+import type { Core } from '../runtime/core.ts';
+import { lockScopes } from '../runtime/lock-scopes.ts';
+import { traceLockWait } from '../tracing.ts';
+import { callContexts } from '../workflows/call-context.ts';
+import { lockLost, runLockTask, type SemaphoreOptions, semaphoreOptionNames } from './lock.ts';
+import { acquireAll, type HeldLocks, lockKeysOf } from './lock-set.ts';
+
+/** Locks that are held until you release them. */
+export interface LockHandle extends HeldLocks {
+  /** Releases all of them. It may be repeated, and never rejects. */
+  release(): Promise<void>;
+  /** Like `release()`. @throws QuorateError `lock-lost` if a lock was lost before that, or `holdMs` ended */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** Options of `acquire()`. */
+export interface LockHandleOptions extends SemaphoreOptions {
+  /** Fires the handle's signal and releases the locks this long after it has them all. Default: no limit. */
+  readonly holdMs?: number | undefined;
+}
+
+export function acquireHandle(
+  core: Core,
+  names: string | readonly string[],
+  options: LockHandleOptions,
+): Promise<LockHandle> {
+  return new Promise((resolve, reject) => {
+    runLockTask(core, 'lock', () => hold(core, names, options, resolve)).catch(reject);
+  });
+}
+
+/** Resolves once the handle is released. */
+async function hold(
+  core: Core,
+  names: string | readonly string[],
+  options: LockHandleOptions,
+  onHeld: (handle: LockHandle) => void,
+): Promise<void> {
+  checkOptionsStrictly(options, { ...semaphoreOptionNames, holdMs: 'number' });
+  const holdMs = options.holdMs ?? Number.POSITIVE_INFINITY;
+  checkNumber('holdMs', holdMs, { min: 1 });
+  const keys = lockKeysOf(names);
+  if (isInWorkflowBody())
+    throw new QuorateError(
+      'invalid-config',
+      'a workflow may call acquire() only inside a step, because a suspended run would never release the handle: move it into run.step(), or use lock()',
+    );
+  const stopped = new CancelController();
+  const unlisten = whenFired([options.signal], (reason) => stopped.fire(reason));
+  const subject = keys.join(', ');
+  const locks = await traceLockWait(subject, () =>
+    acquireAll(core, keys, { ...options, signal: stopped }),
+  ).catch((error: unknown) => {
+    unlisten();
+    throw error;
+  });
+  const released = new CancelController();
+  let expiry: QuorateError | undefined;
+  const cancelTimer = after(core.clock, holdMs, () => {
+    expiry = new QuorateError(
+      'lock-lost',
+      `${subject} was held for longer than holdMs (${holdMs} ms)`,
+    );
+    stopped.fire(expiry);
+    void release();
+  });
+  const release = async (): Promise<void> => {
+    cancelTimer();
+    unlisten();
+    await locks.release();
+    released.fire(undefined);
+  };
+  const dispose = async (): Promise<void> => {
+    await release();
+    if (expiry !== undefined || locks.lost) throw expiry ?? lockLost(subject);
+  };
+  const { lost: _, ...held } = locks;
+  onHeld({ ...held, release, [Symbol.asyncDispose]: dispose });
+  await new Promise((resolve) => released.subscribe(resolve));
+}
+
+/** Only steps and branches have an async context. The rest of a run is found on the stack. */
+function isInWorkflowBody(): boolean {
+  const context = callContexts.current;
+  if (context !== undefined) return context.step === undefined;
+  const mayBeInHandler = lockScopes.handlers > 0 || lockScopes.hasSuspended;
+  return mayBeInHandler && isCalledBy('handleWorkflowRun');
+}

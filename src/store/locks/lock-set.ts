@@ -1,0 +1,104 @@
+/**
+ * Several locks that are taken and released together. Every caller takes its names in sorted order, so no
+ * cycle of waiters can form. Each lock keeps its own fencing token: a token dates from joining its lock's
+ * queue, so the highest of a set can exceed that of another lock's next holder.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import { wrongValue } from '../../base/known-options.ts';
+import { namedKey } from '../key-layout.ts';
+import type { Core } from '../runtime/core.ts';
+import {
+  type AcquireOptions,
+  acquire,
+  type Held,
+  type HeldLock,
+  type SemaphoreOptions,
+  withLock,
+} from './lock.ts';
+
+/** Locks that were taken together. */
+export interface HeldLocks {
+  /** Fires before another instance can get any of them. */
+  readonly signal: AbortSignal;
+  /** One of the locks, with its own fencing token, for `holding`. @throws QuorateError `invalid-name` */
+  of(name: string): Held;
+}
+
+/** With one name, it is also that lock's `Held`. */
+export type LockSet = HeldLocks & Pick<HeldLock, 'lost' | 'release'>;
+
+const namesMax = 100;
+
+/** The keys of the locks, in the order in which to take them. @throws QuorateError `invalid-name`, `invalid-config` */
+export function lockKeysOf(names: string | readonly string[]): string[] {
+  const given: readonly string[] = Array.isArray(names) ? names : [names];
+  const keys = [...new Set(Array.from(given, (name) => namedKey('lock', name)))].sort();
+  if (keys.length >= 1 && keys.length <= namesMax) return keys;
+  throw wrongValue('the number of lock names', keys.length, `from 1 to ${namesMax}`);
+}
+
+/** Takes all of the locks under one `waitMs`, or none. Call it within a lock task. */
+export async function acquireAll(
+  core: Core,
+  keys: readonly string[],
+  options: AcquireOptions,
+): Promise<LockSet> {
+  const sinceMs = core.clock.monotonicMs();
+  for (;;) {
+    const holds = new Map<string, HeldLock>();
+    try {
+      for (const key of keys) {
+        holds.set(key, await acquire(core, key, options, true, sinceMs));
+        // The session has changed. Taking only the lost locks again would break the order.
+        if (isAnyLost(holds)) break;
+      }
+    } catch (error) {
+      await releaseAll(holds);
+      throw error;
+    }
+    if (holds.size === keys.length && !isAnyLost(holds)) return setOf(holds);
+    await releaseAll(holds);
+  }
+}
+
+type Holds = ReadonlyMap<string, HeldLock>;
+
+const isAnyLost = (holds: Holds): boolean => [...holds.values()].some(({ lost }) => lost);
+
+async function releaseAll(holds: Holds): Promise<void> {
+  await Promise.all(Array.from(holds.values(), (hold) => hold.release()));
+}
+
+function setOf(holds: Holds): LockSet {
+  const [first] = holds.values();
+  const heldOf = ({ key, fencingToken, signal }: Held): Held => ({ key, fencingToken, signal });
+  return {
+    // The locks share a session, so their signals fire together.
+    ...(holds.size === 1 ? heldOf(first!) : { signal: first!.signal }),
+    get lost() {
+      return isAnyLost(holds);
+    },
+    of(name) {
+      const hold = holds.get(namedKey('lock', name));
+      if (hold !== undefined) return heldOf(hold);
+      throw new QuorateError('invalid-name', `"${name}" is not among the locks that were taken`);
+    },
+    release: () => releaseAll(holds),
+  };
+}
+
+/** `store.lock()`, for one name or several. */
+export function withLocks<Result>(
+  core: Core,
+  names: string | readonly string[],
+  work: (held: never) => Result | Promise<Result>,
+  options: SemaphoreOptions,
+): Promise<Result> {
+  const handler = work as (held: unknown) => Result | Promise<Result>;
+  if (!Array.isArray(names)) {
+    const key = namedKey('lock', names as string);
+    return withLock(core, key, () => acquire(core, key, options, true), handler, options);
+  }
+  const keys = lockKeysOf(names);
+  return withLock(core, keys.join(', '), () => acquireAll(core, keys, options), handler, options);
+}

@@ -1,0 +1,78 @@
+/** `queue.list()`, which reads page by page. */
+import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { fromText, toText } from '../../primitives/byte-string.ts';
+import { type Described, listItems, type Page } from '../../primitives/queue/inspect.ts';
+import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
+import { entryOf, type RecordItem } from '../../primitives/queue/queue-state.ts';
+import { checkNumber } from '../check-number.ts';
+import { strictly } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import type { Reply } from '../runtime/calls.ts';
+import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { type ItemInfo, itemInfo } from './item-info.ts';
+
+/** Options of `list()`. */
+export interface ListOptions extends CallOptions {
+  /** The most items to return. Default: all. */
+  readonly limit?: number;
+  /** Newest first. Default false. */
+  readonly reverse?: boolean;
+  /** Continues after the item that had this `cursor`, even if it is gone. Default: from the start. */
+  readonly after?: string | undefined;
+}
+
+/** An item as `list()` returns it. */
+export interface ListedItem<Value> extends ItemInfo<Value> {
+  /** Its position among the items of its state, for the option `after`. */
+  readonly cursor: string;
+}
+
+const listOptionNames: NamesOf<ListOptions> = {
+  ...callOptionNames,
+  limit: 'number',
+  reverse: true,
+  after: true,
+};
+const pageItems = 100;
+
+export async function* listOf<Value>(
+  context: QueueContext<Value>,
+  state: ItemState,
+  options: ListOptions,
+): AsyncGenerator<ListedItem<Value>, void> {
+  const { core, queue } = context;
+  checkOptions(options, listOptionNames, core.isStrict);
+  if (!itemStates.includes(state))
+    throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
+  checkNumber('limit', options.limit);
+  let cursor = strictly('after', options.after, (_, given) => positionOf(state, given));
+  for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0; ) {
+    const limit = Math.min(left, pageItems);
+    const args = { queue, state, cursor, limit, reverse: Boolean(options.reverse) };
+    const reply: Reply<Page> = await core.executor.run(listItems, args, options);
+    // Convert the whole page now: its dates depend on the clock, which moves on under a slow consumer.
+    yield* await Promise.all(
+      reply.value.items.map(async (item) => ({
+        ...(await itemInfo(context, item, reply)),
+        cursor: cursorOf(item),
+      })),
+    );
+    left -= reply.value.items.length;
+    cursor = reply.value.cursor;
+    if (cursor === undefined) return;
+  }
+}
+
+/** On plain etcd, the id is the position. */
+function cursorOf(item: Described): string {
+  const position = item.sinceMs === undefined ? item.id : entryOf(item as RecordItem);
+  return `${item.state}:${toText(position)}`;
+}
+
+/** An invalid cursor must not be ignored, or a loop over the pages would never end. */
+function positionOf(state: ItemState, cursor: string): string {
+  const prefix = `${state}:`;
+  if (typeof cursor === 'string' && cursor.startsWith(prefix))
+    return fromText(cursor.slice(prefix.length));
+  throw wrongValue('after', cursor, `the \`cursor\` of a ${state} item from list()`);
+}

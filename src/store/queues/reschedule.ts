@@ -1,0 +1,43 @@
+/** `queue.reschedule()`. */
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { rescheduleItem } from '../../primitives/queue/reschedule.ts';
+import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { numberOf, strictly, timeOf } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import { wireName } from '../key-layout.ts';
+import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
+import type { StoredSettings } from './stored-settings.ts';
+
+/** Options of `reschedule()`. Pass `delayMs` or `runAt`. With both, the later time counts. */
+export interface RescheduleOptions extends WriteOptions {
+  /** How long from now the item may start. 0 makes it due at once. Default: none. */
+  readonly delayMs?: number;
+  /** When the item may start, by this process's clock. Default: none. */
+  readonly runAt?: Date | number;
+}
+
+export async function reschedule(
+  { core: { clock }, queue }: QueueContext,
+  settings: StoredSettings,
+  id: string,
+  options: RescheduleOptions,
+): Promise<boolean> {
+  checkOptionsStrictly(options, { ...writeOptionNames, delayMs: true, runAt: true });
+  const leastMs = strictly('delayMs', options.delayMs, (_, given) => numberOf(given));
+  checkNumber('delayMs', leastMs, { max: durationMsMax });
+  const runAtMs = strictly('runAt', options.runAt, (name, at) => timeOf(name, at, clock.wallMs()));
+  if ((leastMs ?? runAtMs) === undefined)
+    throw new QuorateError('invalid-config', 'reschedule() needs `delayMs` or `runAt`');
+  if (typeof id !== 'string' || id === '') return false;
+  const args = {
+    queue,
+    id: wireName(id),
+    // Computed when the call is sent, which can be much later.
+    get delayMs() {
+      return wireDuration(Math.max(leastMs ?? 0, (runAtMs ?? 0) - clock.wallMs()));
+    },
+    holding: fenceOf(options.holding),
+  };
+  return (await settings.afterPush(rescheduleItem, args, options)).value;
+}
