@@ -107,12 +107,14 @@ const slowRunsMax = 10;
 /**
  * Runs `work` until its reads are still current at commit. An explicit timeout covers the whole call.
  * The default one leaves out the time spent in `work`, and waiting for a turn to retry.
+ * @param completion with `holding`, lets it commit in a full store
  */
 export async function transact<Value, Given, Result>(
   core: Core,
   part: Part<Value, Given>,
   work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
   { signal, timeoutMs: givenMs, holding: fence }: WriteOptions,
+  completion?: true,
 ): Promise<Result> {
   // As in release 0.2, `null` selects the default.
   const timeoutMs = givenMs ?? undefined;
@@ -145,7 +147,7 @@ export async function transact<Value, Given, Result>(
       const { unchanged, counters } = conditionsOf(attempt.reads);
       const sentMs = clock.monotonicMs();
       const { updated } = attempt;
-      const args = { changes, holding, unchanged, counters };
+      const args = { changes, holding, unchanged, counters, completion };
       const mayCommit = runs > 1 || !retryTurns.mustQueue(updated);
       if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value) return result;
       defaultLeftMs -= clock.monotonicMs() - sentMs;

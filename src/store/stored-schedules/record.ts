@@ -1,6 +1,6 @@
 /**
  * A stored schedule's record, and its transitions as pure functions. A schedule is active if it has a next
- * time, and otherwise paused or ended. Its due times only move forward, whatever the callers' clocks say.
+ * time, and otherwise paused or ended. Its due times only move forward, unless clocks differ by over an hour.
  * The stored layout must stay compatible.
  */
 import { stringifyJson } from '../../base/json.ts';
@@ -46,6 +46,7 @@ type Times = Pick<Timetable, 'next' | 'latest'>;
 /** Parsing a pattern and its time zone costs more than the rest of a push. */
 const timetables = new Map<string, Timetable>();
 const timetablesMax = 128;
+const skewMsMax = 3_600_000;
 
 /** @throws QuorateError `invalid-config` */
 export function timesOf({ cron, timeZone, everyMs, startMs }: Timing, sinceMs: number): Times {
@@ -70,6 +71,7 @@ export function afterPut(
   if (old === undefined || stringifyJson(old.settings.timing) !== stringifyJson(settings.timing))
     return continued({ ...old, settings, sinceMs: nowMs, pushed: 0, skipped: 0 }, nowMs);
   const record = { ...old, settings };
+  if (isAhead(old, nowMs)) return continued(record, nowMs);
   return old.nextMs === undefined ? continued(record, nowMs) : withNext(record, old.nextMs);
 }
 
@@ -93,14 +95,25 @@ export function afterDue(
   const isLatest = followingMs === undefined || followingMs > untilMs;
   const lastMs = isLatest ? old.nextMs! : times.latest(followingMs, untilMs);
   const nextMs = isLatest ? followingMs : times.next(lastMs);
-  if (missed === 'none' && nowMs - lastMs > lateMsMax) return withNext({ ...old, lastMs }, nextMs);
-  if (isBusy) return withNext({ ...old, lastMs, skipped: old.skipped + 1 }, nextMs);
   const lastItemId = `${id}@${new Date(lastMs).toISOString()}`;
+  const isMissed = missed === 'none' && nowMs - lastMs > lateMsMax;
+  // A caller whose clock is far behind has moved the next time back.
+  const isRepeated = lastItemId === old.lastItemId;
+  if (isMissed || isRepeated) return withNext({ ...old, lastMs }, nextMs);
+  if (isBusy) return withNext({ ...old, lastMs, skipped: old.skipped + 1 }, nextMs);
   return withNext({ ...old, lastMs, lastItemId, pushed: old.pushed + 1 }, nextMs);
 }
 
+/** Whether a clock that was far ahead has written the record. Waiting for its times would silence the schedule. */
+function isAhead({ sinceMs, lastMs = 0 }: ScheduleRecord, nowMs: number): boolean {
+  return Math.max(sinceMs, lastMs) > nowMs + skewMsMax;
+}
+
 /** Goes on from now. */
-function continued(record: ScheduleRecord, nowMs: number): ScheduleRecord {
+function continued(old: ScheduleRecord, nowMs: number): ScheduleRecord {
+  const record = isAhead(old, nowMs)
+    ? { ...old, sinceMs: Math.min(old.sinceMs, nowMs), lastMs: undefined }
+    : old;
   const { settings, sinceMs, lastMs = 0 } = record;
   const afterMs = Math.max(nowMs, lastMs, (settings.timing.startMs ?? 0) - 1);
   return withNext(record, timesOf(settings.timing, sinceMs).next(afterMs));

@@ -1,11 +1,12 @@
 /** `queue.schedules`: schedules that are data, each of which pushes an item to its queue at its times. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly } from '../../base/known-options.ts';
-import { checkNumber } from '../check-number.ts';
+import { checkNumber, countOfWire } from '../check-number.ts';
 import { idText } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { escaped, keyBytes } from '../key-layout.ts';
 import { decoded, encodeValue, type Format } from '../keys/formats.ts';
+import { hasCode } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from '../runtime/options.ts';
 import {
   type ListSchedulesOptions,
@@ -14,7 +15,7 @@ import {
   settingsOf,
 } from './options.ts';
 import { afterPause, afterPut, afterResume } from './record.ts';
-import { ScheduleTable, type Stored } from './table.ts';
+import { type Edit, ScheduleTable, type Stored } from './table.ts';
 
 /** An item's id adds the time, and may have 1,024 bytes. */
 const idBytesMax = 900;
@@ -90,9 +91,15 @@ export class Schedules<Value, Given = Value> {
     }
   }
 
-  /** Stops pushing until `resume()`. Items that were pushed stay. @returns whether the schedule exists */
-  pause(id: string, options: WriteOptions = {}): Promise<boolean> {
-    return this.#change(id, options, (old) => old && { ...old, record: afterPause(old.record) });
+  /** Stops pushing until `resume()`, also in a full store. Items that were pushed stay. @returns whether the schedule exists */
+  async pause(id: string, options: WriteOptions = {}): Promise<boolean> {
+    const edit: Edit = (old) => old && { ...old, record: afterPause(old.record) };
+    try {
+      return await this.#change(id, options, edit);
+    } catch (error) {
+      if (!hasCode(error, 'no-space')) throw error;
+      return this.#table.updateWhenFull(scheduleIdOf(id), options, edit);
+    }
   }
 
   /** Undoes `pause()`, and goes on with the first time from now. @returns whether the schedule exists */
@@ -109,17 +116,8 @@ export class Schedules<Value, Given = Value> {
     return this.#change(id, options, () => undefined);
   }
 
-  async #change(
-    given: string,
-    options: WriteOptions,
-    edit: (old: Stored | undefined, nowMs: number) => Stored | undefined,
-  ): Promise<boolean> {
-    const id = scheduleIdOf(given);
-    return this.#table.records.transaction(async (txn) => {
-      const old = await txn.get(id);
-      this.#table.replace(txn, id, old, edit(old, Math.floor(this.#context.core.clock.wallMs())));
-      return old !== undefined;
-    }, options);
+  async #change(id: string, options: WriteOptions, edit: Edit): Promise<boolean> {
+    return this.#table.update(scheduleIdOf(id), options, edit);
   }
 
   async #describe(id: string, { record, body }: Stored): Promise<StoredSchedule<Value>> {
@@ -137,10 +135,11 @@ export class Schedules<Value, Given = Value> {
       everyMs: timing.everyMs,
       startAt: dateOf(timing.startMs),
       endAt: dateOf(endMs),
-      limit,
+      limit: limit && countOfWire(limit),
       overlap,
       missed,
       ...item,
+      ...(item.attempts !== undefined && { attempts: countOfWire(item.attempts) }),
       paused: record.paused === true,
       nextAt: dateOf(record.nextMs),
       lastAt: dateOf(record.lastMs),

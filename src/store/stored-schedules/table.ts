@@ -17,15 +17,18 @@ import { keyBytes, keyText, namedKey, nameOfWire, ownPrefix } from '../key-layou
 import type { ByteRange } from '../keys/changes.ts';
 import { type Format, text } from '../keys/formats.ts';
 import { type Entry, Keyspace } from '../keys/keyspace.ts';
-import type { Transaction } from '../keys/transaction.ts';
+import { type Transaction, transact } from '../keys/transaction.ts';
 import type { Core } from '../runtime/core.ts';
-import type { CallOptions } from '../runtime/options.ts';
+import type { CallOptions, WriteOptions } from '../runtime/options.ts';
 import type { ScheduleRecord } from './record.ts';
 
 export interface Stored {
   readonly record: ScheduleRecord;
   readonly body: Uint8Array;
 }
+
+/** Returns undefined to delete the schedule. It runs again after a conflict. */
+export type Edit = (old: Stored | undefined, nowMs: number) => Stored | undefined;
 
 /** An entry of the index by due time. */
 export interface Due {
@@ -73,6 +76,28 @@ export class ScheduleTable {
 
   get indexRange(): ByteRange {
     return this.#index.part().ranges.range({});
+  }
+
+  /** Returns whether the schedule existed. */
+  update(id: string, options: WriteOptions, edit: Edit): Promise<boolean> {
+    return this.records.transaction((txn) => this.#edit(txn, id, edit), options);
+  }
+
+  /** For an edit that adds no data. Only a fenced write may exceed the quota, and any key can be its fence. */
+  async updateWhenFull(id: string, options: WriteOptions, edit: Edit): Promise<boolean> {
+    const { signal, timeoutMs } = options;
+    const entry = await this.records.entry(id, { signal, timeoutMs });
+    if (entry === undefined) return false;
+    const part = this.records.part();
+    const own = { key: keyText(part.ranges.key(id)), fencingToken: entry.createRevision };
+    const fenced = { ...options, holding: options.holding ?? own };
+    return transact(this.#core, part, (txn) => this.#edit(txn, id, edit), fenced, true);
+  }
+
+  async #edit(txn: Transaction<Stored>, id: string, edit: Edit): Promise<boolean> {
+    const old = await txn.get(id);
+    this.replace(txn, id, old, edit(old, Math.floor(this.#core.clock.wallMs())));
+    return old !== undefined;
   }
 
   /** Replaces what the transaction has read. It writes nothing if that is no change. */

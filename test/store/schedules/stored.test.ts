@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { toBytes } from '../../../src/primitives/byte-string.ts';
 import { putKey } from '../../../src/primitives/keys.ts';
 import { json, PermanentError, type QueueOptions, text } from '../../../src/store.ts';
-import { forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
+import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 const minute = 60_000;
@@ -176,6 +176,26 @@ describe('put()', () => {
     expect(await t.schedules.get('a')).toMatchObject({ pushed: 0, nextAt: at(7_500) });
   });
 
+  it('repairs a schedule that a clock far ahead has advanced, and one far behind repeats no time', async () => {
+    const t = setUp({ keepCompleted: { count: 0 } });
+    const { clock } = t.cluster;
+    const wallMs = clock.wallMs.bind(clock);
+    const shiftClock = (ms: number) => Object.assign(clock, { wallMs: () => wallMs() + ms });
+    const put = () => t.schedules.put('a', 1, { cron: '0 * * * *' });
+    await put();
+    t.work();
+    shiftClock(100 * hour);
+    await t.pass(minute);
+    shiftClock(0);
+    await put();
+    await t.pass(hour);
+    shiftClock(-5 * hour);
+    await put();
+    shiftClock(0);
+    await t.pass(hour);
+    expect(t.seen).toEqual([100, 1, 2].map((each) => idAt(each * hour)));
+  });
+
   it('gives items the version of the code that wrote the payload', async () => {
     const t = setUp();
     const newer = t.other.queue('q', json(), { schedules: true, version: 2 });
@@ -293,10 +313,23 @@ describe('the workers', () => {
     await t.pass(15_000);
     t.cluster.setFull(true);
     await t.pass(20_000);
+    await rejects(t.schedules.put('c', 1, { everyMs: hour }), 'no-space');
+    expect(await t.schedules.pause('b')).toBe(true);
+    expect(await t.schedules.get('b')).toMatchObject({ paused: true, nextAt: undefined });
     expect(await t.schedules.delete('b')).toBe(true);
     t.cluster.setFull(false);
     await t.pass(6_000);
     expect(t.seen).toEqual(idsAt(10, 30, 40));
+  });
+
+  it('process items, and warn, if they may not read the schedules', async () => {
+    const t = setUp();
+    t.inject('range', failing('access-denied'), Infinity);
+    t.work();
+    const id = await t.remote.push(1);
+    await t.pass(10_000);
+    expect(t.seen).toEqual([id]);
+    expect(t.logged()).toMatchObject([{ queue: 'q', err: { code: 'access-denied' } }]);
   });
 
   it('read nothing while no schedule is due', async () => {
