@@ -3,9 +3,11 @@ import { printable } from '../base/printable.ts';
 import { payloadOf } from '../operator/queues.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import type { ItemInfo, QueueInfo, StepInfo } from '../store/queues/item-info.ts';
+import type { StoredSchedule } from '../store/stored-schedules/options.ts';
 import { table } from './table.ts';
 
 export type QueueRow = QueueInfo & { readonly completedPerSecond?: number };
+export type ScheduleRow = StoredSchedule<Uint8Array> & { readonly queue: string };
 type Item = ItemInfo<Uint8Array>;
 
 const previewLength = 48;
@@ -30,7 +32,23 @@ export function queueTable(queues: readonly QueueRow[]): string {
   ]);
 }
 
-export function itemJson({ value, ...item }: Item) {
+export function scheduleTable(rows: readonly ScheduleRow[]): string {
+  if (rows.length === 0) return 'No stored schedules.';
+  return table([
+    ['QUEUE', 'ID', 'SCHEDULE', 'NEXT RUN', 'LAST RUN', 'PUSHED', 'SKIPPED'],
+    ...rows.map(({ queue, id, cron, timeZone, everyMs, paused, nextAt, lastAt, ...counts }) => [
+      queue,
+      id,
+      everyMs === undefined ? `${cron} (${timeZone})` : `every ${everyMs / 1_000}s`,
+      nextAt?.toISOString() ?? (paused ? 'paused' : 'ended'),
+      lastAt?.toISOString() ?? '-',
+      String(counts.pushed),
+      String(counts.skipped),
+    ]),
+  ]);
+}
+
+export function itemJson<Row extends Pick<Item, 'value'>>({ value, ...item }: Row) {
   const payload = value && payloadOf(value);
   return { ...item, payload: payload?.text, encoding: payload?.encoding };
 }

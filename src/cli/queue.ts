@@ -4,12 +4,15 @@ import { printable } from '../base/printable.ts';
 import {
   applyToAll,
   applyToItem,
+  applyToSchedule,
   type ItemAction,
   keyQuestionOf,
+  schedulesOf,
   sendToItem,
 } from '../operator/queues.ts';
 import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
 import { purgeableStates } from '../primitives/queue/manage.ts';
+import { scheduledQueues } from '../store/stored-schedules/table.ts';
 import { bytes, type Queue, QuorateError, type RetryOptions, type Store } from '../store.ts';
 import { confirm } from './confirm.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
@@ -20,6 +23,8 @@ import {
   type QueueRow,
   queueTable,
   retryAdvice,
+  type ScheduleRow,
+  scheduleTable,
 } from './queue-output.ts';
 import { type Output, runSubcommand, type Subcommand, usageError } from './subcommands.ts';
 
@@ -30,12 +35,15 @@ quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all
 quorate queue send QUEUE ID EVENT [JSON]     send an event to an item
 quorate queue purge QUEUE [STATE]            delete the items in a state, or all that are not running
 quorate queue pause|resume QUEUE             stop or resume starting items
+quorate queue schedules [QUEUE]              list stored schedules
+quorate queue pause|resume QUEUE SCHEDULE    stop or resume one stored schedule
 
   STATE is one of: ${itemStates.join(', ')}
 
   --sample 5s            list: measure throughput over this time
-  --limit 50             items: the maximum number to list
+  --limit 50             items, schedules: the maximum number to list
   --reverse              items: newest first
+  --prefix TEXT          schedules: only the ids that start with this
   --all STATE            retry, cancel, discard: all items in this state instead of ID
   --from STEP            retry: also run this step and all later ones again
   --keys new|same        retry --from: the idempotency keys of the succeeded steps that run again
@@ -50,6 +58,7 @@ const flagKinds = {
   sample: 'text',
   limit: 'number',
   reverse: 'switch',
+  prefix: 'text',
   all: 'text',
   from: 'text',
   keys: 'text',
@@ -81,13 +90,18 @@ export function queueCommand(args: readonly string[]): Promise<number> {
       },
     });
     const toggle = (action: 'pause' | 'resume'): Subcommand => ({
-      operands: ['QUEUE'],
-      async run(name) {
+      operands: ['QUEUE', ...(positionals.length > 2 ? ['SCHEDULE'] : [])],
+      async run(name, id) {
+        const json = { paused: action === 'pause' };
+        if (id !== undefined) {
+          await applyToSchedule(store.core, name, action, id);
+          return { json, text: `Schedule "${printable(id)}" ${action}d.` };
+        }
         // Pausing a misspelt name would create that queue and leave the real one running.
         await existingQueue(store, name);
         await open(name)[action]();
         return {
-          json: { paused: action === 'pause' },
+          json,
           text: `Queue "${printable(name)}" ${action}d.`,
         };
       },
@@ -128,6 +142,16 @@ export function queueCommand(args: readonly string[]): Promise<number> {
           flags: ['yes'],
           run: (name, state) => purge(store, { name, state, yes: flags.yes }),
         },
+        schedules: {
+          operands: positionals.length > 1 ? ['QUEUE'] : [],
+          flags: ['limit', 'prefix'],
+          async run(name) {
+            const rows = await listSchedules(store, name, { limit, prefix: flags.prefix });
+            if (flags.limit === undefined && rows.length === limit)
+              console.error(`The list stops at ${limit} schedules. Pass --limit to list more.`);
+            return { json: rows.map(itemJson), text: scheduleTable(rows) };
+          },
+        },
         pause: toggle('pause'),
         resume: toggle('resume'),
       },
@@ -139,6 +163,18 @@ async function existingQueue(store: Store, name: string): Promise<QueueRow> {
   const found = (await store.queues()).find((queue) => queue.name === name);
   if (found !== undefined) return found;
   throw usageError(`there is no queue "${name}": \`quorate queue\` lists them`);
+}
+
+async function listSchedules(
+  { core }: Store,
+  name: string | undefined,
+  { limit, prefix }: { readonly limit: number; readonly prefix: string | undefined },
+): Promise<ScheduleRow[]> {
+  const rows: ScheduleRow[] = [];
+  for (const queue of name === undefined ? await scheduledQueues(core) : [name])
+    for await (const each of schedulesOf(core, queue).list({ prefix, limit: limit - rows.length }))
+      rows.push({ queue, ...each });
+  return rows;
 }
 
 async function purge(

@@ -28,6 +28,8 @@ import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-lin
 import { Queue } from '../store/queues/queue.ts';
 import type { Reply } from '../store/runtime/calls.ts';
 import type { Core } from '../store/runtime/core.ts';
+import { hasCode } from '../store/runtime/failures.ts';
+import { ScheduleTable, scheduledQueues } from '../store/stored-schedules/table.ts';
 import { failureMessage } from '../store/workflows/recorded-failure.ts';
 import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
@@ -40,6 +42,7 @@ import type {
   Paged,
   QueueSummary,
 } from './queue-protocol.ts';
+import { scheduleCalls } from './schedule-calls.ts';
 
 const pageQueues = 50;
 const pageItems = 20;
@@ -57,13 +60,26 @@ export const queueCalls: DataCalls = {
       if (value.length === 0) break;
       names.push(...value);
     }
+    // A queue whose schedules have pushed nothing yet is not among those.
+    for (const name of (await scheduledQueues(core).catch(noneIfDenied)).map(wireName))
+      if (name > (start ?? '') && !names.includes(name)) names.push(name);
+    names.sort();
     const items = await Promise.all(
       names.slice(0, pageQueues).map((name) => queueSummary(core, name)),
     );
     return { items, next: names.length > pageQueues ? items.at(-1)!.name : undefined };
   }),
 
-  queue: withStore('read', (fields, core) => queueSummary(core, wireName(fields.text('queue')))),
+  queue: withStore('read', async (fields, core): Promise<QueueSummary> => {
+    const name = fields.text('queue');
+    const summary = await queueSummary(core, wireName(name));
+    const first = await new ScheduleTable(core, name)
+      .page({ prefix: '', after: undefined, limit: 1 }, {})
+      .catch(noneIfDenied);
+    return first.length > 0 ? { ...summary, hasSchedules: true } : summary;
+  }),
+
+  ...scheduleCalls,
 
   'queue-items': withStore('read', async (fields, core): Promise<Paged<ItemSummary>> => {
     const reply = await core.executor.run(listItems, {
@@ -130,6 +146,12 @@ export const queueCalls: DataCalls = {
     return {};
   }),
 };
+
+/** A user may see queues without their schedules. */
+function noneIfDenied(error: unknown): never[] {
+  if (hasCode(error, 'access-denied')) return [];
+  throw error;
+}
 
 function queueOf(fields: Fields, core: Core): Queue<Uint8Array> {
   return new Queue(core, fields.text('queue'), bytes, {});

@@ -24,6 +24,21 @@ export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'se
    * transactions. If not, only failed items can be listed and there are no totals.
    */
   readonly native: boolean;
+  /** Only in the summary of a single queue. */
+  readonly hasSchedules?: boolean;
+}
+
+/** A row of the schedule list. */
+export interface ScheduleSummary {
+  readonly id: string;
+  readonly payload: string;
+  readonly cron: string | undefined;
+  readonly timeZone: string | undefined;
+  readonly everyMs: number | undefined;
+  readonly paused: boolean;
+  readonly nextMs: number | undefined;
+  readonly lastItemId: string | undefined;
+  readonly skipped: number;
 }
 
 /** A row of the item list. Its texts are truncated. */

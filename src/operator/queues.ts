@@ -5,7 +5,10 @@ import { QuorateError } from '../base/errors.ts';
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
 import type { RetryOptions } from '../store/items/options.ts';
 import { strictText } from '../store/key-layout.ts';
-import type { Queue } from '../store/queues/queue.ts';
+import { bytes } from '../store/keys/formats.ts';
+import { Queue } from '../store/queues/queue.ts';
+import type { Core } from '../store/runtime/core.ts';
+import type { Schedules } from '../store/stored-schedules/schedules.ts';
 
 export const itemActions = ['retry', 'cancel', 'discard'] as const;
 export type ItemAction = (typeof itemActions)[number];
@@ -128,4 +131,20 @@ export async function applyToAll(
   }
   await flush();
   return runNoStep > 0 ? { changed, runNoStep } : { changed };
+}
+
+export function schedulesOf(core: Core, queue: string): Schedules<Uint8Array> {
+  return new Queue(core, queue, bytes, { schedules: true }).schedules;
+}
+
+/** @throws QuorateError `item-not-found` */
+export async function applyToSchedule(
+  core: Core,
+  queue: string,
+  action: 'pause' | 'resume',
+  id: string,
+): Promise<void> {
+  if (await schedulesOf(core, queue)[action](id)) return;
+  const text = `cannot ${action} "${id}": queue "${queue}" has no schedule with this id`;
+  throw new QuorateError('item-not-found', text);
 }

@@ -153,3 +153,22 @@ test('`quorate queue` lists the states if --all takes the next flag for its valu
     'unknown state "--secret-file": use one of',
   );
 });
+
+test('`quorate queue` lists, pauses and resumes stored schedules', async () => {
+  const { store, flags } = await deploy('embedded');
+  const { text, json, fails } = cli(flags);
+  const { schedules } = store.queue('a/é', undefined, { schedules: true });
+  await schedules.put('ada', 1, { cron: '0 9 * * 1', timeZone: 'Asia/Tokyo' });
+  await schedules.put('bob\u001b', 2, { everyMs: 60_000 });
+  await store.queue('a', undefined, { schedules: true }).schedules.put('x', 3, { everyMs: 60_000 });
+  await text('queue pause a/é ada');
+  const listed = await text('queue schedules');
+  expect(listed).toMatch(/a\/é +ada +0 9 \* \* 1 \(Asia\/Tokyo\) +paused.*every 60s.*\na +x/s);
+  expect(listed).not.toContain('\u001b');
+  await text('queue resume a/é ada');
+  expect(await json('queue schedules a/é --prefix a')).toMatchObject([
+    { id: 'ada', payload: '1', paused: false },
+  ]);
+  expect(await json('queue schedules --limit 2')).toHaveLength(2);
+  await fails('queue pause a/é adda', 'item-not-found');
+});

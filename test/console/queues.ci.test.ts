@@ -88,6 +88,30 @@ test.each(kinds)(
   },
 );
 
+test('the console finds a queue that has only schedules, and pages, pauses and resumes those', async () => {
+  const { store, url } = await deploy('embedded');
+  const { schedules } = store.queue(name, undefined, { schedules: true });
+  const ids = [markup, ...Array.from({ length: 21 }, (_, at) => `user/${10 + at}`)];
+  await Promise.all(ids.map((id) => schedules.put(id, 1, { cron: '0 9 * * 1' })));
+  const page = await pages.open(`${url}#/queues`);
+  await page.getByRole('link', { name }).click();
+  await page.getByText(markup).waitFor();
+  expect(await page.locator('img').count()).toBe(0);
+  await page.getByRole('button', { name: 'Next' }).click();
+  await row(page, 'user/30').waitFor();
+  await page.getByLabel('Schedule ID starts with').fill('user/17');
+  for (const [action, paused] of [
+    ['Pause', true],
+    ['Resume', false],
+  ] as const) {
+    await row(page, 'user/17').getByRole('button', { name: action }).click();
+    await confirm(page, action);
+    expect(await schedules.get('user/17')).toMatchObject({ paused });
+  }
+  await call(`${url}read-only/`, 'change-schedule', { queue: name, id: markup, action: 'pause' });
+  expect(await schedules.get(markup)).toMatchObject({ paused: false });
+});
+
 test('the console shows what a run waits for, sends it an event, links its child and retries it from a step', async () => {
   const { store, url } = await deploy('embedded');
   const { orders, carrier } = await sleepingOrder(store);

@@ -328,6 +328,19 @@ export const en = {
   onInstance: (name: string) => `on ${name}`,
   until: (time: string) => `until ${time}`,
   timedOut: 'timed out',
+  storedSchedules: {
+    title: 'Schedules',
+    find: 'Schedule ID starts with',
+    empty: 'No schedule matches.',
+    lastItem: 'Last item',
+    skipped: 'Skipped',
+    every: (interval: string) => `Every ${interval}`,
+    ended: 'Ended',
+    hint: {
+      pause: 'This schedule pushes no more items. Those that it has pushed stay.',
+      resume: 'This schedule goes on with its first time from now.',
+    },
+  },
   queueAction: { pause: 'Pause', resume: 'Resume' },
   queueHint: {
     pause: 'No instance starts new items. Running items finish, and pushes are still accepted.',

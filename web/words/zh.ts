@@ -322,6 +322,19 @@ export const zh: Words = {
   onInstance: (name) => `在 ${name} 上`,
   until: (time) => `直到 ${time}`,
   timedOut: '已超时',
+  storedSchedules: {
+    title: '定时计划',
+    find: '计划 ID 前缀',
+    empty: '没有匹配的计划。',
+    lastItem: '最近的任务',
+    skipped: '已跳过',
+    every: (interval) => `每 ${interval}`,
+    ended: '已结束',
+    hint: {
+      pause: '此计划不再推送任务。已推送的任务会保留。',
+      resume: '此计划将从此后的第一个时间点继续。',
+    },
+  },
   queueAction: { pause: '暂停', resume: '恢复' },
   queueHint: {
     pause: '所有实例都不再开始新任务。运行中的任务会继续完成，仍可推送。',

@@ -12,6 +12,7 @@ import { durationText, numberText, spanText, words } from '../../words/words.ts'
 import { PauseButton } from './actions.tsx';
 import { ItemList } from './item-list.tsx';
 import { ItemPanel } from './item-panel.tsx';
+import { ScheduleList } from './schedule-list.tsx';
 
 export function QueuePage({ name }: { readonly name: string }) {
   const text = words.value;
@@ -22,6 +23,7 @@ export function QueuePage({ name }: { readonly name: string }) {
       {queue?.native === false && <Notice kind="warn">{text.notFinalized}</Notice>}
       {queue !== undefined && <Summary queue={queue} />}
       {queue !== undefined && <Items queue={queue} />}
+      {queue?.hasSchedules && <ScheduleList queue={name} />}
     </div>
   );
 }
