@@ -145,12 +145,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         schedules: {
           operands: positionals.length > 1 ? ['QUEUE'] : [],
           flags: ['limit', 'prefix'],
-          async run(name) {
-            const rows = await listSchedules(store, name, { limit, prefix: flags.prefix });
-            if (flags.limit === undefined && rows.length === limit)
-              console.error(`The list stops at ${limit} schedules. Pass --limit to list more.`);
-            return { json: rows.map(itemJson), text: scheduleTable(rows) };
-          },
+          run: (name) => listSchedules(store, name, flags),
         },
         pause: toggle('pause'),
         resume: toggle('resume'),
@@ -168,13 +163,16 @@ async function existingQueue(store: Store, name: string): Promise<QueueRow> {
 async function listSchedules(
   { core }: Store,
   name: string | undefined,
-  { limit, prefix }: { readonly limit: number; readonly prefix: string | undefined },
-): Promise<ScheduleRow[]> {
+  flags: { readonly limit: number | undefined; readonly prefix: string | undefined },
+): Promise<Output> {
+  const { limit = 50, prefix } = flags;
   const rows: ScheduleRow[] = [];
   for (const queue of name === undefined ? await scheduledQueues(core) : [name])
     for await (const each of schedulesOf(core, queue).list({ prefix, limit: limit - rows.length }))
       rows.push({ queue, ...each });
-  return rows;
+  if (flags.limit === undefined && rows.length === limit)
+    console.error(`The list stops at ${limit} schedules. Pass --limit to list more.`);
+  return { json: rows.map(itemJson), text: scheduleTable(rows) };
 }
 
 async function purge(

@@ -65,26 +65,7 @@ export function storeRegistry(core: Core): Registry {
     ['queue'],
     ({ name, droppedEvents }) => (droppedEvents ? [[{ queue: name }, droppedEvents]] : []),
   );
-  const ofOverdue = source(core, registry, (options) =>
-    Promise.all(
-      Array.from(core.scheduledQueues, async (queue) => ({
-        queue,
-        ...(await new ScheduleTable(core, queue).overdue(options)),
-      })),
-    ),
-  );
-  ofOverdue(
-    'queue_schedules_overdue',
-    'Stored schedules whose due time has passed without a push.',
-    ['queue'],
-    ({ queue, count }) => [[{ queue }, count]],
-  );
-  ofOverdue(
-    'queue_schedules_overdue_seconds',
-    'How long the earliest of them has been due.',
-    ['queue'],
-    ({ queue, ageMs }) => [[{ queue }, ageMs / 1000]],
-  );
+  addStoredSchedules(core, registry);
   const ofFailures = source(core, registry, async () => [...core.failedAttempts]);
   ofFailures(
     'queue_failed_attempts_total',
@@ -115,6 +96,29 @@ export function storeRegistry(core: Core): Registry {
   addLocalMetrics(core, registry);
   addMachineMetrics(core, registry);
   return registry;
+}
+
+function addStoredSchedules(core: Core, registry: Registry): void {
+  const ofOverdue = source(core, registry, (options) =>
+    Promise.all(
+      Array.from(core.scheduledQueues, async (queue) => ({
+        queue,
+        ...(await new ScheduleTable(core, queue).overdue(options)),
+      })),
+    ),
+  );
+  ofOverdue(
+    'queue_schedules_overdue',
+    'Stored schedules whose due time has passed without a push.',
+    ['queue'],
+    ({ queue, count }) => [[{ queue }, count]],
+  );
+  ofOverdue(
+    'queue_schedules_overdue_seconds',
+    'How long the earliest of them has been due.',
+    ['queue'],
+    ({ queue, ageMs }) => [[{ queue }, ageMs / 1000]],
+  );
 }
 
 function addSchedules(add: Add<Job>, job: string, runner: string): void {

@@ -1,4 +1,4 @@
-/** `queue.reschedule()`. */
+/** Checks the options of `queue.reschedule()`, and sends its command. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly } from '../../base/known-options.ts';
 import { rescheduleItem } from '../../primitives/queue/reschedule.ts';
