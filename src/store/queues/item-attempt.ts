@@ -61,7 +61,7 @@ export interface AttemptOwner {
   readonly freedIds: FreedIds;
   readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
   /** The handler has settled, is suspended or was abandoned. */
-  handlerEnded(): void;
+  handlerEnded(attempt: ItemAttempt): void;
   /** The outcome has committed, or the store has closed. */
   reported(attempt: ItemAttempt): void;
 }
@@ -393,7 +393,7 @@ export class ItemAttempt implements StepHost {
     this.#ending = ending;
     this.#stopped?.fire(undefined);
     lockScopes.handlers--;
-    this.#owner.handlerEnded();
+    this.#owner.handlerEnded(this);
   }
 
   /** Only the first outcome counts. */

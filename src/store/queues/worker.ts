@@ -53,7 +53,7 @@ export class Worker implements AttemptOwner {
   readonly #cancels: CancelWatch;
   readonly #scan: KeyScan;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
-  #handlers = 0;
+  readonly #handlers = new Set<ItemAttempt>();
   /**
    * How strictly the running item must run alone, because it may have caused a crash. A cluster
    * of release 0.5 or later enforces that itself.
@@ -125,7 +125,7 @@ export class Worker implements AttemptOwner {
       return false;
     };
     core.workers.add(isRunning);
-    core.work.attempts.add(this.#attempts);
+    core.work.attempts.add(this.#handlers);
     const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#quit };
     while (!this.#quit.aborted) {
       if (this.#freeSlots() > 0) await core.client.persist(task, () => this.#round());
@@ -137,15 +137,15 @@ export class Worker implements AttemptOwner {
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
     core.workers.delete(isRunning);
-    core.work.attempts.delete(this.#attempts);
+    core.work.attempts.delete(this.#handlers);
     unregister();
     unlistenPause();
     unlistenConcurrency();
     this.#unlistenSession();
   }
 
-  handlerEnded(): void {
-    this.#handlers--;
+  handlerEnded(attempt: ItemAttempt): void {
+    this.#handlers.delete(attempt);
     this.#changed();
   }
 
@@ -169,7 +169,7 @@ export class Worker implements AttemptOwner {
     const claimsMax =
       this.#concurrency.value * (this.context.core.executor.cluster.isNative ? 2 : 1);
     return Math.min(
-      this.#concurrency.value - this.#handlers,
+      this.#concurrency.value - this.#handlers.size,
       claimsMax - this.#attempts.size,
       claimMax,
     );
@@ -342,7 +342,7 @@ export class Worker implements AttemptOwner {
       attempt.longFromMs = startedMs + (isAlone ? isolationMs : strictMs);
       this.#attempts.add(attempt);
       started.push(attempt);
-      this.#handlers++;
+      this.#handlers.add(attempt);
       this.#isolation = value.isolation;
       if (isAlone) {
         core.logger.warn(

@@ -10,7 +10,7 @@ export interface KeyKeeper {
 
 /** What a store knows about its work and its machines. */
 export class StoreWork {
-  /** The attempts of each of its workers. */
+  /** For each of its workers, the attempts whose handlers are running, also after a timeout. */
   readonly attempts = new Set<Iterable<{ readonly work: Work }>>();
   /** The open machines in which some work holds keys. Set when the first machine opens. */
   keepersOf: ((work: string) => KeyKeeper[]) | undefined;

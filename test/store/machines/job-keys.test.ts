@@ -131,6 +131,18 @@ describe('a key with the id of running work', () => {
     expect(keysIn(t)).toEqual(['add/7:user12']);
   });
 
+  it('is held by a job that opens the machine after it has timed out', async () => {
+    const t = rig();
+    const queue = t.store.queue('slow', json(), { attempts: 1, visibilityMs: 1_000 });
+    void queue.work(async (_, { id }) => {
+      await t.sleep(2_000);
+      await (await t.store.machine('bank', bank)).commands.add(undefined, { idempotencyKey: id });
+    });
+    await t.within(3_000, queue.push(1, { id: 'job' }));
+    await passClosed(t, dayMs);
+    expect(keysIn(t)).toEqual(['add/job']);
+  });
+
   it('is held by a repeat, until every job that uses it has succeeded', async () => {
     const t = await bankRig();
     const add = () => t.a.commands.add(undefined, { idempotencyKey: 'order-1' });
