@@ -1,11 +1,19 @@
 /** `quorate/keyv`: a Keyv adapter, for a cache shared by all instances of a service. */
+import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
+import { CachedKeyv } from './store/adapters/cached-keyv.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import { TtlMap } from './store/adapters/ttl-map.ts';
+import type { SharedCache } from './store/shared-cache/shared-cache.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link KeyvStorage}. */
 export interface KeyvStorageOptions {
+  /**
+   * Keeps the entries in this shared cache, whatever its format. They then reach no disk or bucket, can be
+   * evicted, and cannot be iterated. Default: none, so they are keys of the store.
+   */
+  readonly cache?: SharedCache<unknown, never> | undefined;
   /** The key prefix. Default `keyv/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
@@ -40,18 +48,30 @@ export interface KeyvEntry {
  * ```
  */
 export class KeyvStorage {
-  /** Set by Keyv 5. For Keyv 6 the property must be absent. */
+  /** Set by Keyv 5. Keyv 6 sets it only if the property exists, which it does with `cache`. */
   declare namespace?: string | undefined;
   /** Keyv 5 enables iteration only for adapters whose `opts` name a dialect that it knows. */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
+  readonly #cached: CachedKeyv | undefined;
   #isAttached = false;
+  #wasAskedForCapabilities = false;
 
   /** @param store the backing store; Keyv's `disconnect()` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
-    const { prefix = 'keyv/' } = options;
+    checkOptions(options, { cache: true, prefix: true, timeoutMs: true }, store?.core?.isStrict);
+    const { cache, prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
+    if (cache === undefined) return;
+    this.#cached = new CachedKeyv(cache, prefix, callOptionsOf(options));
+    // Otherwise Keyv 6 would clear a namespace by iterating.
+    this.namespace = undefined;
+  }
+
+  /** @internal Only Keyv 6 reads it. */
+  get capabilities(): undefined {
+    this.#wasAskedForCapabilities = true;
+    return undefined;
   }
 
   /** Required by Keyv. No events are emitted: an error rejects the call that caused it. */
@@ -62,6 +82,7 @@ export class KeyvStorage {
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
+    if (this.#cached) return (await this.#cached.get(this.#cacheKeyOf(key))) as Value | undefined;
     const [place, ...older] = this.#placesOf(key);
     // For a namespace with a colon, first read the key that release 0.3 used. `set()` deletes it,
     // so if it exists, an instance still on 0.3 wrote it later, during a rollout.
@@ -81,6 +102,8 @@ export class KeyvStorage {
 
   /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
+    if (this.#cached)
+      return this.#cached.set(this.#cacheKeyOf(key), value, ttlMs || undefined, this.namespace);
     const [place, ...older] = this.#placesOf(key);
     await this.#values.put(place, value, ttlMs || undefined, this.namespace ?? '');
     for (const legacy of older) await this.#values.deleteUnowned(legacy);
@@ -94,6 +117,7 @@ export class KeyvStorage {
 
   /** Deletes a key. @returns whether it existed */
   async delete(key: string): Promise<boolean> {
+    if (this.#cached) return this.#cached.delete(this.#cacheKeyOf(key));
     const deletes = this.#placesOf(key).map((place, at) =>
       at === 0 ? this.#values.delete(place) : this.#values.deleteUnowned(place),
     );
@@ -120,14 +144,19 @@ export class KeyvStorage {
   /** Deletes the namespace's entries, or all of the adapter's entries if no namespace is set. */
   async clear(): Promise<void> {
     const { namespace } = this;
+    if (this.#cached) return this.#cached.clear(namespace);
     const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
     await this.#values.clear(beginning);
     if (legacy === beginning) return;
     for await (const [key] of this.#values.unowned(legacy)) await this.#values.deleteUnowned(key);
   }
 
-  /** Iterates over the entries of one namespace, or of all namespaces. */
+  /** Iterates over the entries of one namespace, or of all namespaces. With `cache`, it throws `invalid-config`. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: unknown], void> {
+    if (this.#cached) {
+      const text = 'a shared cache cannot list its keys: omit the option `cache` to iterate';
+      throw new QuorateError('invalid-config', text);
+    }
     const legacy = beginningOf(namespace);
     // Keyv 6 adds the namespace to each key itself, so its keys are stored as they are.
     const beginning = this.#isKeyv6 ? legacy : placeOf(namespace);
@@ -143,9 +172,15 @@ export class KeyvStorage {
       yield [keyOf(key.slice(legacy.length)), value];
   }
 
-  /** Keyv 5 and 6 both call `on()`, but only 5 assigns a namespace. */
+  /** Keyv 5 and 6 both call `on()`, but without `cache` only 5 assigns a namespace. */
   get #isKeyv6(): boolean {
+    if (this.#cached) return this.#wasAskedForCapabilities;
     return this.#isAttached && !Object.hasOwn(this, 'namespace');
+  }
+
+  /** The same for Keyv 5 and 6, so that both see each other's deletes. */
+  #cacheKeyOf(key: string): string {
+    return this.#placesOf(this.#isKeyv6 ? beginningOf(this.namespace) + key : key)[0];
   }
 
   /**

@@ -170,6 +170,11 @@ export type { CallOptions, Fence, WriteOptions } from './store/runtime/options.t
 export type { Job, RunRecord } from './store/schedules/jobs.ts';
 export type { ScheduledRun, ScheduleOptions } from './store/schedules/options.ts';
 export type { Schedule } from './store/schedules/schedule.ts';
+export type {
+  SharedCache,
+  SharedCacheOptions,
+  SharedCacheSetOptions,
+} from './store/shared-cache/shared-cache.ts';
 export type { Store, StoreOptions } from './store/store.ts';
 export type {
   ListSchedulesOptions,

@@ -4,6 +4,8 @@ import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { QuorateModule } from 'quorate/nestjs';
 import { ConsolePage } from './console-page.ts';
+import { DigestsModule } from './digests.ts';
+import { ProfilesModule } from './profiles.ts';
 import { ReportsModule } from './reports.ts';
 
 @Module({
@@ -14,6 +16,8 @@ import { ReportsModule } from './reports.ts';
       ...JSON.parse(process.env.FLEET ?? '{}'),
     }),
     ReportsModule,
+    ProfilesModule,
+    DigestsModule,
   ],
   providers: [ConsolePage],
 })

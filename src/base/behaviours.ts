@@ -99,7 +99,7 @@ const behavioursByRelease = {
     'versioned-hooks',
     'waiting-for-newer-code',
   ],
-  'release-0.8': ['rescheduling', 'yielding-events'],
+  'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
 } as const satisfies Record<Release, readonly string[]>;
 
 /** A command, rule, message or format that members use only once its release is active. */

@@ -1,9 +1,9 @@
 /** The store operations on counters. A counter is a record that holds a safe integer. */
 import { QuorateError } from '../base/errors.ts';
 import { toText } from './byte-string.ts';
-import { counterPrefix } from './record-keys.ts';
+import { cacheHeadPrefix, counterPrefix, isCacheCounter } from './record-keys.ts';
 import * as is from './shape.ts';
-import { rule, type View } from './view.ts';
+import { requireBlobs, rule, type View } from './view.ts';
 
 const counterKey = is.keyUnder(counterPrefix);
 
@@ -34,6 +34,30 @@ export const setCounter = rule({
   since: 'always',
   args: is.tuple(counterKey, is.integer),
   run: (view, [key, value]): number => store(view, key, value),
+});
+
+export const freedPerCall = 500;
+
+/**
+ * Deletes counters of a shared cache, and rewrites its head, which invalidates all its values. A tag's
+ * counter could otherwise return to the value that it had before an invalidation.
+ */
+export const freeCounters = rule({
+  name: 'cache-free',
+  since: 'freed-counters',
+  args: is.object({
+    head: is.keyUnder(cacheHeadPrefix),
+    counters: (value: unknown): value is readonly string[] =>
+      is.list(counterKey)(value) && value.length <= freedPerCall && value.every(isCacheCounter),
+  }),
+  run(view, { head, counters }, blobs): null {
+    for (const key of [head, ...counters]) view.authorize('write', key);
+    requireBlobs(blobs, 1);
+    view.requireSpace(true);
+    view.put(head, blobs[0]!);
+    for (const key of counters) view.setRecord(key, undefined);
+    return null;
+  },
 });
 
 export function readCounter(view: View, key: string): number {

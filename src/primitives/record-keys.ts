@@ -10,11 +10,20 @@ export const lockPrefix = 'quorate/lock/';
 /** Ordinary keys too: see `store/compat/event-copies.ts`. */
 export const eventCopyPrefix = 'quorate/unhandled/';
 
+/** Ordinary keys too: a cache's latest invalidation. */
+export const cacheHeadPrefix = 'quorate/cache/';
+/** No escaped name has it, so a name with it is the store's own. Shared caches use it for counters and channels. */
+export const internalMark = '%!';
+
 /** In key order. */
 export const recordPrefixes: readonly string[] = [counterPrefix, limitPrefix, queuePrefix];
 
 export function isRecordKey(key: ByteString): boolean {
   return key.startsWith('quorate/') && recordPrefixes.some((prefix) => key.startsWith(prefix));
+}
+
+export function isCacheCounter(key: ByteString): boolean {
+  return key.startsWith(counterPrefix) && key.includes(internalMark);
 }
 
 /** The prefix that a key shares with the other contenders of its lock; undefined for any other key. */

@@ -12,6 +12,7 @@
  * | `quorate/limit/NAME` | the points that are used, and when the window ends |
  * | `quorate/limit/NAME%!PERMS:KEY` | the same for the points that a limiter's processes have reported |
  * | `quorate/cache/NAME` | the cache's latest invalidation |
+ * | `quorate/cache/NAME%!`, `quorate/counter/NAME%!…` | a shared cache; see `shared-cache/layout.ts` |
  * | `quorate/machine/NAME/…` | a machine's state; see `machines/layout.ts` |
  * | `quorate/schedule/NAME` | the job's progress; `quorate/schedule-lead/NAME/…` as for locks |
  * | `quorate/schedule-run/NAME/TIME` | the result of the run for that time; the last 100 |

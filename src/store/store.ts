@@ -59,6 +59,7 @@ import {
 } from './schedules/jobs.ts';
 import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
+import { SharedCache, type SharedCacheOptions } from './shared-cache/shared-cache.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
 
 /** Options common to all backends. */
@@ -422,6 +423,30 @@ export class Store extends Keyspace<string> {
     options: CacheOptions,
   ): Cache<Value, Given> {
     return new Cache(this.#core, name, format, options);
+  }
+
+  /**
+   * A cache with `get` and `set` for all processes, as in Redis. Its keys and values stay in their memory. It
+   * stays open until the store closes, so use a few fixed names.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
+   * @throws QuorateError `invalid-config`, `invalid-name`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore, text } from 'quorate/store';
+   *
+   * const pages = memoryStore().sharedCache('pages', text);
+   * await pages.set('/blog', '<h1>News</h1>', { ttlMs: 60_000, tags: ['blog'] });
+   * console.log(await pages.get('/blog'));
+   * ```
+   */
+  sharedCache<Value = Json, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    options: SharedCacheOptions = {},
+  ): SharedCache<Value, Given> {
+    return new SharedCache(this.#core, name, format, options);
   }
 
   /**

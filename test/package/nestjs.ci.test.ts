@@ -7,6 +7,7 @@ import { restoreCluster } from '../../src/cluster.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
+import { deployNestReplicas } from './nest-deploy.ts';
 import { NewProject, runMsMax } from './new-project.ts';
 import { drainMs, secret, shutdownSuite, troubledApp } from './shutdown-suite.ts';
 import { orNewest } from './versions.ts';
@@ -116,6 +117,9 @@ describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
       await restoreCluster({ bucket: join(cwd, 'bucket'), force: true });
       expect(await app.ended()).toBe(1);
     });
+
+    test('three replicas keep their cache and schedules through a rolling deploy', () =>
+      deployNestReplicas(cwd));
 
     test('ES modules with memoryStore() start and stop in order, as the manual shows', () => {
       const page = readFileSync(join(example, '../../docs/guides/nestjs.md'), 'utf8');

@@ -3,6 +3,7 @@ import {
   anyChannel,
   type Entry,
   entryKinds,
+  isOfCache,
   leadingGapsMax,
   marker,
   pageBytesMax,
@@ -14,6 +15,8 @@ const gapsMax = 10_000;
 
 export class EntryQueue {
   bytes = 0;
+  /** The part of `bytes` that is from shared caches, which have a cap of their own. */
+  #cacheBytes = 0;
   #entries = new Set<Entry>();
   /** The queued gaps that nothing of their channel follows, so that they cover further drops. */
   readonly #openGaps = new Map<string, Entry>();
@@ -26,12 +29,14 @@ export class EntryQueue {
   }
 
   fits(entry: Entry): boolean {
-    return this.bytes + sizeOf(entry) <= queueBytesMax;
+    const used = isOfCache(entry) ? this.#cacheBytes : this.bytes - this.#cacheBytes;
+    return used + sizeOf(entry) <= queueBytesMax;
   }
 
   push(entry: Entry): void {
     this.#entries.add(entry);
     this.bytes += sizeOf(entry);
+    if (isOfCache(entry)) this.#cacheBytes += sizeOf(entry);
     this.#openGaps.delete(entry.channel);
     if (entry.kind === entryKinds.gap) this.#gaps++;
   }
@@ -54,6 +59,7 @@ export class EntryQueue {
   delete(entry: Entry): boolean {
     if (!this.#entries.delete(entry)) return false;
     this.bytes -= sizeOf(entry);
+    if (isOfCache(entry)) this.#cacheBytes -= sizeOf(entry);
     if (entry.kind === entryKinds.gap) this.#gaps--;
     if (this.#openGaps.get(entry.channel) === entry) this.#openGaps.delete(entry.channel);
     return true;

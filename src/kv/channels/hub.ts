@@ -23,6 +23,7 @@ import {
   encodePacket,
   entryKinds,
   inFlightBytesMax,
+  isOfCache,
   marker,
   type Packet,
   queueBytesMax,
@@ -185,9 +186,9 @@ export class ChannelHub {
     const { queue } = session;
     const before = queue.bytes;
     // Once the hub is full, a store still gets its equal share, so that stalled ones cannot starve it.
+    const bytesMax = isOfCache(entry) ? heldBytesMax / 4 : heldBytesMax;
     const hasSpace =
-      this.#heldBytes + sizeOf(entry) <= heldBytesMax ||
-      before < heldBytesMax / this.#sessions.size;
+      this.#heldBytes + sizeOf(entry) <= bytesMax || before < bytesMax / this.#sessions.size;
     const isDropped = entry.kind === entryKinds.message && !(hasSpace && queue.fits(entry));
     if (isDropped) session.dropped++;
     if (isDropped || entry.kind === entryKinds.gap) queue.pushGap(entry.channel);

@@ -5,6 +5,7 @@
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { ownFields } from '../../base/prototypes.ts';
+import { internalMark } from '../../primitives/record-keys.ts';
 
 export const entryKinds = {
   message: 0,
@@ -68,6 +69,9 @@ export const marker = (kind: number, channel: string, id = 0): Entry => ({
 /** Includes the entry's own objects, so that a cap also bounds empty messages. */
 export const sizeOf = ({ channel, body }: Entry): number =>
   entryBytes + channel.length + body.length;
+
+/** Losing a shared cache's message costs only a hit, so those must not displace other messages. */
+export const isOfCache = ({ channel }: Entry): boolean => channel.includes(internalMark);
 
 export function encodePacket(packet: Partial<Packet>): Uint8Array {
   const {

@@ -11,7 +11,7 @@ import type { KeyValue, RangeRequest, RangeResponse } from '../../mvcc/request.t
 import type { StoreView } from '../../ports/store.ts';
 import { endOf, toBytes } from '../../primitives/byte-string.ts';
 import { packBounds, unpack } from '../../primitives/queue/item-table.ts';
-import { recordPrefixes } from '../../primitives/record-keys.ts';
+import { isCacheCounter, recordPrefixes } from '../../primitives/record-keys.ts';
 import { scanRows } from '../../primitives/records/record-table.ts';
 import type { KvMachine } from '../machine.ts';
 
@@ -47,15 +47,19 @@ export async function withRecords(
   const kvs: KeyValue[] = [...keys.kvs];
   let count = 0;
   let cost = 0;
+  const [from, to] = boundsOf(request);
+  // A shared cache's counters would drown a listing, so only a range that starts among them has them.
+  const showsCaches = isCacheCounter(from);
   const snapshot = machine.recordSnapshot();
   try {
-    for (const [key, stored] of documentedRows(snapshot, ...boundsOf(request), plan.reverse)) {
-      count++;
+    for (const [key, stored] of documentedRows(snapshot, from, to, plan.reverse)) {
       cost += 1 + sizeCost(stored);
       if (cost >= rowsPerTurn) {
         cost = 0;
         await pause();
       }
+      if (!showsCaches && isCacheCounter(key)) continue;
+      count++;
       if (request.countOnly) continue;
       if (count > limit + countedBeyondLimit) break;
       if (count > limit) continue;

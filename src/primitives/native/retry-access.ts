@@ -4,7 +4,7 @@
  * state.
  */
 import { authorizeChanges, type Changes } from '../changes.ts';
-import { addToCounter, setCounter } from '../counter.ts';
+import { addToCounter, freeCounters, setCounter } from '../counter.ts';
 import type { FenceArgs } from '../fence.ts';
 import { countHits } from '../hit-count.ts';
 import { deleteRange, putKey, write } from '../keys.ts';
@@ -44,6 +44,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
     view.authorize('write', key);
   }),
   check(setCounter, (view, [key]) => view.authorize('write', key)),
+  check(freeCounters, (view, { head }) => view.authorize('write', head)),
   // Only check read access: a call that changes nothing, such as a denied one, needs no more.
   check(takeLimit, (view, [key]) => view.authorize('read', key)),
   check(takeQuota, (view, [key]) => view.authorize('read', key)),

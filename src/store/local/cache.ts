@@ -38,7 +38,8 @@ export interface Invalidation {
 
 const optionNames: NamesOf<CacheOptions> = { ttlMs: true, staleMs: true, bytesMax: true };
 const getOptionNames: NamesOf<GetOrSetOptions> = { tags: 'list', signal: 'signal' };
-const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
+/** @internal */
+export const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
 
 /** Caches values in this process, and removes them from all processes on request. */
 export class Cache<Value, Given = Value> {
@@ -108,7 +109,8 @@ export class Cache<Value, Given = Value> {
   }
 }
 
-function textsOf(name: string, texts: readonly string[] | undefined): readonly string[] {
+/** @internal */
+export function textsOf(name: string, texts: readonly string[] | undefined): readonly string[] {
   for (const text of texts ?? [])
     if (typeof text !== 'string') throw wrongValue(name, text, 'a string');
   return texts ?? [];

@@ -2,6 +2,7 @@
 import type { Registry } from '../../member/monitoring/prometheus.ts';
 import { linkOf } from '../channels/link.ts';
 import type { Core } from '../runtime/core.ts';
+import { addSharedCacheMetrics } from '../shared-cache/open-caches.ts';
 import { addLocalMetric, type Sample } from './local-metric.ts';
 import { type LocalCopy, localStateOf } from './local-state.ts';
 
@@ -24,6 +25,8 @@ export function addLocalMetrics(core: Core, registry: Registry): void {
     'The time since the local copy was last proven current.',
     ({ feed }) => feed.ageMs / 1000,
   );
+
+  addSharedCacheMetrics(core, registry);
 
   const ofLimiters = (name: string, help: string, field: 'reports' | 'late' | 'overflows'): void =>
     add(`limiter_${name}`, help, ['limiter'], () =>

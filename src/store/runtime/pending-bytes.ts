@@ -52,7 +52,7 @@ export interface Sized {
 
 export class PendingBytes {
   readonly #clock: Clock;
-  readonly #max: number;
+  readonly max: number;
   #total = 0;
   readonly #used: Record<Use, number> = {
     call: 0,
@@ -77,7 +77,7 @@ export class PendingBytes {
 
   constructor(clock: Clock, max: number) {
     this.#clock = clock;
-    this.#max = max;
+    this.max = max;
     this.#forValues = {
       clock,
       count: (bytes) => this.#count('values', bytes),
@@ -131,7 +131,7 @@ export class PendingBytes {
     let bytes = callBytes + writes * writeBytes + sizeOf(args);
     for (const blob of blobs) bytes += blob.length;
     if (!this.#fits('call', bytes) && !rule.isEssential?.(args)) {
-      this.#isFull ||= this.#overload !== undefined || this.#total > this.#max / 2;
+      this.#isFull ||= this.#overload !== undefined || this.#total > this.max / 2;
       return this.#overloaded().error;
     }
     this.#count('call', bytes);
@@ -150,8 +150,8 @@ export class PendingBytes {
 
   /** By how much these further bytes would exceed both the allowance and the guaranteed share. */
   #excessBytes(use: Use, bytes: number): number {
-    const share = Math.max(guaranteedShare * this.#max, use === 'values' ? valuesBytesMin : 0);
-    return bytes + Math.min(this.#total - this.#max, this.#used[use] - share);
+    const share = Math.max(guaranteedShare * this.max, use === 'values' ? valuesBytesMin : 0);
+    return bytes + Math.min(this.#total - this.max, this.#used[use] - share);
   }
 
   /** A single call or operation may exceed the limit, or it could never be made. */
@@ -197,7 +197,7 @@ export class PendingBytes {
   #overloaded(): { readonly error: QuorateError; rejection?: Promise<never> } {
     if (this.#overload !== undefined) return this.#overload;
     const bytes = this.#total + this.#entering * callBytes;
-    this.#overload = { error: overloaded(bytes, this.#max) };
+    this.#overload = { error: overloaded(bytes, this.max) };
     this.#clock.endOfTurn(() => {
       this.#overload = undefined;
       this.#isFull = false;

@@ -51,6 +51,17 @@ vitest.describe.each([
     suite.default(test, Keyv, storage);
     suite.keyvIteratorTests(test, Keyv, storage);
 
+    vitest.describe('on a shared cache', () => {
+      const cache = store.sharedCache(`keyv-${version}`);
+      suite.default(test, Keyv, () => new KeyvStorage(store, { cache }));
+
+      vitest.it('reports what deleteMany() found, as that version expects', async () => {
+        const keyv = Reflect.construct(Keyv as () => void, [new KeyvStorage(store, { cache })]);
+        await keyv.set('a', 1);
+        vitest.expect(await keyv.deleteMany(['a', 'b'])).toEqual(version === '5' || [true, false]);
+      });
+    });
+
     vitest.it('lists and clears a namespace with a colon, and no other', async () => {
       const [prices, shop] = ['shop:prices', 'shop'].map((namespace) =>
         Reflect.construct(Keyv as () => void, [{ store: storage(), namespace }]),

@@ -49,6 +49,7 @@ const classes = {
       counter: (store) => store.counter('c'),
       limiter: (store) => store.limiter('l', rate),
       cache: (store) => store.cache('c', json(), cacheOptions),
+      sharedCache: (store) => store.sharedCache('c'),
       channel: (store) => store.channel('c'),
       queue: (store) => store.queue('other'),
       workflow: (store) => store.workflow('w'),
@@ -151,6 +152,17 @@ const classes = {
       invalidate: (cache) => cache.invalidate({ keys: [] }),
       clear: (cache) => cache.clear(),
     },
+  }),
+  SharedCache: methods({
+    open: (store) => store.sharedCache('c'),
+    effects: {
+      set: (cache) => cache.set('a', 1),
+      delete: (cache) => cache.delete('a'),
+      invalidate: (cache) => cache.invalidate({ tags: ['a'] }),
+      clear: (cache) => cache.clear(),
+    },
+    reads: { get: (cache) => cache.get('a') },
+    exempt: ['withFormat'],
   }),
   Channel: methods({
     open: (store) => store.channel('c'),

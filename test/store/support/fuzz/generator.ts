@@ -275,7 +275,20 @@ export class EntryGenerator {
     ],
     ['delete-range', () => [{ key: this.#key(), end: this.#chance(0.3) ? '\0' : this.#key() }]],
     ['counter-add', () => [['quorate/counter/a', this.#pick([1, -1, 2 ** 53 - 1])]]],
-    ['counter-set', () => [['quorate/counter/a', this.#pick([0, 5])]]],
+    [
+      'cache-free',
+      () => [
+        {
+          head: 'quorate/cache/a%!',
+          counters: [this.#pick(['quorate/counter/a%!k1', 'quorate/counter/a'])],
+        },
+        1,
+      ],
+    ],
+    [
+      'counter-set',
+      () => [[this.#pick(['quorate/counter/a', 'quorate/counter/a%!k1']), this.#pick([0, 5])]],
+    ],
     [
       'limit',
       () => [

@@ -1,0 +1,226 @@
+/**
+ * Moves values between processes, which affects only the hit rate: a stamp never changes its meaning.
+ * Each process answers for the stamps of its own writers, and of those that it inherits from a closing one.
+ */
+import { CancelController } from '../../base/cancel-signal.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { after } from '../../ports/sleep.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+import type { Core } from '../runtime/core.ts';
+import { type Entries, type Entry, sizeOf } from './entries.ts';
+import { serialsPerWriter, writerOf } from './layout.ts';
+import { everyone, Mailbox, type Message, waitForPeer } from './mailbox.ts';
+import { Roster } from './roster.ts';
+
+export const valueBytesMax = 8 * 2 ** 20;
+const partBytes = 2 ** 17;
+/** Other channels' messages queue behind at most this much, and one value. */
+const unsentBytesMax = 2 ** 19;
+const routesMax = 10_000;
+const assemblyMsMax = 10_000;
+
+/** How to reach a writer. A `silent` one has let a fetch time out, so nobody waits until it answers a probe. */
+type Route = { readonly process: string } | 'silent' | 'probing';
+
+interface Fetch {
+  readonly entry: Promise<Entry | undefined>;
+  readonly to: string;
+  end(entry: Entry | undefined): void;
+}
+
+interface Assembly {
+  readonly entry: Entry;
+  filled: number;
+  readonly cancel: Cancel;
+}
+
+export class Peers {
+  fetches = 0;
+  readonly mailbox: Mailbox;
+  readonly #core: Core;
+  readonly #entries: Entries;
+  readonly #waitMs: number;
+  readonly #roster: Roster;
+  readonly #ownWriters = new Set<number>();
+  readonly #routes = new Map<number, Route>();
+  readonly #fetches = new Map<number, Fetch>();
+  /** The value that each process is in the middle of sending. */
+  readonly #assemblies = new Map<string, Assembly>();
+  #lastStamp = serialsPerWriter - 1;
+  /** Resolves when the values so far have been passed to the link. */
+  #turn: Promise<unknown> = Promise.resolve();
+  #unsentBytes = 0;
+
+  constructor(core: Core, channel: ByteString, entries: Entries, waitMs: number) {
+    this.#core = core;
+    this.#entries = entries;
+    this.#waitMs = waitMs;
+    this.mailbox = new Mailbox(core, channel, (message, bytes) => this.#receive(message, bytes));
+    this.#roster = new Roster(core, this.mailbox);
+  }
+
+  async open(): Promise<void> {
+    await this.mailbox.open();
+    this.#roster.announce(everyone);
+  }
+
+  newStamp(): number {
+    if (++this.#lastStamp % serialsPerWriter === 0) {
+      const { random } = this.#core.client.backend;
+      const writer = 1 + random.below(2 ** 31 - 1);
+      this.#lastStamp = writer * serialsPerWriter + random.below(serialsPerWriter / 2);
+      this.#ownWriters.add(writer);
+    }
+    return this.#lastStamp;
+  }
+
+  fetch(stamp: number): Promise<Entry | undefined> | undefined {
+    const writer = writerOf(stamp);
+    const route = this.#routes.get(writer);
+    if (route === 'probing' || (route === undefined && this.#ownWriters.has(writer)))
+      return undefined;
+    if (route !== 'silent') return this.#ask(stamp, route?.process ?? everyone);
+    this.#routes.set(writer, 'probing');
+    void this.#ask(stamp, everyone);
+    return undefined;
+  }
+
+  /** Gives the values that this process answers for to the newest other one, the most recently used first. */
+  async handOver(): Promise<void> {
+    const stamps = this.#entries.stamps().filter((each) => this.#ownWriters.has(writerOf(each)));
+    const heir = stamps.length === 0 ? undefined : await this.#roster.findHeir();
+    if (heir !== undefined)
+      for (const stamp of stamps) {
+        const entry = await this.#liveEntry(this.#entries.peek(stamp));
+        if (entry !== undefined && !(await this.#give(heir, 'inheritance', entry))) return;
+      }
+    if (heir === undefined && this.#roster.isAlone) return;
+    await this.mailbox.send(everyone, { type: 'bye' });
+  }
+
+  #ask(stamp: number, to: string): Promise<Entry | undefined> {
+    const known = this.#fetches.get(stamp);
+    if (known !== undefined) return known.entry;
+    const ended = new CancelController();
+    const entry = new Promise<Entry | undefined>((resolve) =>
+      ended.subscribe(() => resolve(result)),
+    );
+    let result: Entry | undefined;
+    const end = (found: Entry | undefined): void => {
+      result = found;
+      this.#fetches.delete(stamp);
+      ended.fire(undefined);
+    };
+    this.#fetches.set(stamp, { entry, to, end });
+    this.fetches++;
+    void this.mailbox.send(to, { type: 'ask', stamp });
+    void waitForPeer(this.#core, this.#waitMs, ended).then(() => {
+      if (ended.aborted) return;
+      this.#setRoute(writerOf(stamp), 'silent');
+      end(undefined);
+    });
+    return entry;
+  }
+
+  #setRoute(writer: number, route: Route): void {
+    if (this.#routes.size >= routesMax) this.#routes.clear();
+    this.#routes.set(writer, route);
+  }
+
+  #receive(message: Message, bytes: Uint8Array): void {
+    const { from } = message;
+    this.#roster.heard(message);
+    switch (message.type) {
+      case 'ask':
+        if (this.#ownWriters.has(writerOf(message.stamp))) void this.#answer(from, message.stamp);
+        return;
+      case 'none':
+        return this.#answered(from, message.stamp, undefined);
+      case 'inheritance':
+        this.#ownWriters.add(writerOf(message.stamp));
+        return this.#beginValue(message, bytes);
+      case 'value':
+        return this.#beginValue(message, bytes);
+      case 'part':
+        return this.#addPart(message, bytes);
+      case 'bye':
+        return this.#forget(from);
+    }
+  }
+
+  #answered(process: string, stamp: number, entry: Entry | undefined): void {
+    this.#setRoute(writerOf(stamp), { process });
+    if (entry !== undefined) this.#entries.add(entry);
+    this.#fetches.get(stamp)?.end(entry);
+  }
+
+  #forget(process: string): void {
+    for (const [writer, route] of this.#routes)
+      if (typeof route === 'object' && route.process === process) this.#routes.delete(writer);
+    for (const [stamp, { to }] of this.#fetches)
+      if (to === process) void this.mailbox.send(everyone, { type: 'ask', stamp });
+  }
+
+  #beginValue(message: Extract<Message, { key: string }>, bytes: Uint8Array): void {
+    const { from, stamp, key, tags, expiresAtMs, proof, length } = message;
+    this.#endAssembly(from);
+    if (length > valueBytesMax) return;
+    const entry = { stamp, key, tags, expiresAtMs, value: new Uint8Array(length), proof };
+    const cancel = after(this.#core.clock, bytes.length < length ? assemblyMsMax : Infinity, () =>
+      this.#endAssembly(from),
+    );
+    this.#assemblies.set(from, { entry, filled: 0, cancel });
+    this.#addPart({ from, stamp, at: 0 }, bytes);
+  }
+
+  #addPart({ from, stamp, at }: { from: string; stamp: number; at: number }, bytes: Uint8Array) {
+    const assembly = this.#assemblies.get(from);
+    if (assembly?.entry.stamp !== stamp || assembly.filled !== at) return;
+    const { entry } = assembly;
+    if (at + bytes.length > entry.value.length) return;
+    entry.value.set(bytes, at);
+    assembly.filled += bytes.length;
+    if (assembly.filled < entry.value.length) return;
+    this.#endAssembly(from);
+    this.#answered(from, stamp, entry);
+  }
+
+  #endAssembly(process: string): void {
+    this.#assemblies.get(process)?.cancel();
+    this.#assemblies.delete(process);
+  }
+
+  /** The entry, once its `set()` has succeeded, unless it has expired. */
+  async #liveEntry(entry: Entry | undefined): Promise<Entry | undefined> {
+    const proof = await entry?.proof;
+    const isLive = proof !== undefined && this.#core.clock.wallMs() < entry!.expiresAtMs;
+    return isLive ? { ...entry!, proof } : undefined;
+  }
+
+  /** Answers take turns. One whose caller has stopped waiting meanwhile is not worth its bytes. */
+  async #answer(to: string, stamp: number): Promise<void> {
+    const { clock } = this.#core;
+    const askedMs = clock.monotonicMs();
+    await this.#entries.use(stamp)?.proof;
+    this.#turn = this.#turn.then(async () => {
+      const isLate = clock.monotonicMs() - askedMs > this.#waitMs;
+      const entry = isLate ? undefined : await this.#liveEntry(this.#entries.peek(stamp));
+      if (entry === undefined) void this.mailbox.send(to, { type: 'none', stamp });
+      else await this.#give(to, 'value', entry);
+    });
+  }
+
+  /** Resolves when the next value may follow, to false if the link is failing. */
+  async #give(to: string, type: 'value' | 'inheritance', entry: Entry): Promise<boolean> {
+    const { stamp, key, tags, expiresAtMs, value } = entry;
+    const head = { type, stamp, key, tags, expiresAtMs, length: value.length };
+    const part = (at: number): Uint8Array => value.subarray(at, at + partBytes);
+    let sent = this.mailbox.send(to, { ...head, proof: entry.proof as string }, part(0));
+    for (let at = partBytes; at < value.length; at += partBytes)
+      sent = this.mailbox.send(to, { type: 'part', stamp, at }, part(at));
+    const size = sizeOf(entry);
+    this.#unsentBytes += size;
+    void sent.then(() => (this.#unsentBytes -= size));
+    return this.#unsentBytes <= unsentBytesMax || sent;
+  }
+}

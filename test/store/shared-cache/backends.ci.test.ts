@@ -1,0 +1,73 @@
+/** The shared cache on real sockets: clients with the permissions that the manual lists, and `share` processes. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { silentLogger as logger } from '../../../src/ports/logger.ts';
+import { rangeRequest } from '../../../src/server.ts';
+import { connectStore, openStore, type Store, text } from '../../../src/store.ts';
+import { startServer } from '../../etcd/in-process-server.ts';
+import { patienceMs, patientStore } from '../../processes/waiting.ts';
+import { rejects } from '../support/rig.ts';
+
+const cacheOf = (store: Store) => store.sharedCache('shop/pages', text, { waitMs: patienceMs });
+
+async function expectSharing(first: Store, second: Store): Promise<void> {
+  const value = 'page '.repeat(100_000);
+  await cacheOf(first).set('a', value, { tags: ['x'] });
+  expect((await cacheOf(second).get('a')) === value).toBe(true);
+  await cacheOf(second).invalidate({ tags: ['x'] });
+  expect(await cacheOf(first).get('a')).toBeUndefined();
+  await cacheOf(second).set('b', '1');
+  await cacheOf(first).clear();
+  expect(await cacheOf(second).get('b')).toBeUndefined();
+  await cacheOf(second).set('c', 'inherited');
+  await second.close();
+  expect(await cacheOf(first).get('c')).toBe('inherited');
+}
+
+it('clients need three prefixes, and cannot fetch a value without the channels', async () => {
+  const { server, endpoint, stop } = await startServer();
+  onTestFinished(stop);
+  const { kv } = server;
+  const kindsByRole = {
+    root: [],
+    app: ['cache', 'counter', 'channel'],
+    other: ['cache', 'counter'],
+  };
+  for (const [name, kinds] of Object.entries(kindsByRole)) {
+    await kv.userAdd({ name, password: 'test', noPassword: false, hashedPassword: '' });
+    await kv.roleAdd(name);
+    await kv.userGrantRole({ user: name, role: name });
+    for (const kind of kinds) {
+      const { key, rangeEnd } = rangeRequest(`quorate/${kind}/shop%2Fpages%!`, { prefix: true });
+      await kv.roleGrantPermission({
+        role: name,
+        permission: { type: 'read-write', key, rangeEnd },
+      });
+    }
+  }
+  await kv.authEnable();
+  const [first, second, other] = ['app', 'app', 'other'].map((name) => {
+    const user = { name, password: 'test' };
+    const store = connectStore({ ...patientStore, endpoints: endpoint, logger, user });
+    onTestFinished(() => store.close());
+    return store;
+  }) as [Store, Store, Store];
+
+  await expectSharing(first, second);
+  expect(await cacheOf(other).get('c')).toBeUndefined();
+  await rejects(cacheOf(other).set('c', '1'), 'access-denied');
+  await rejects(first.sharedCache('another').set('c', 1), 'access-denied');
+});
+
+it('stores that share a directory share the cache', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-shared-cache-'));
+  const open = () => openStore({ ...patientStore, dataDir, share: true, logger });
+  const [owner, guest] = [await open(), await open()];
+  onTestFinished(async () => {
+    await Promise.all([guest.close(), owner.close()]);
+    rmSync(dataDir, { recursive: true, force: true });
+  });
+  await expectSharing(owner, guest);
+});

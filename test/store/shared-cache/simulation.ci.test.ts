@@ -1,0 +1,96 @@
+/** The shared cache keeps its promises under simulated faults, and its checker catches planted bugs. */
+import { afterEach, expect, it, vi } from 'vitest';
+import { Counters } from '../../../src/store/shared-cache/counters.ts';
+import { Entries } from '../../../src/store/shared-cache/entries.ts';
+import { Peers } from '../../../src/store/shared-cache/peers.ts';
+import { sized } from '../../soak/sized.ts';
+import { CacheWorld, type FaultKind, faultKinds } from './cache-world.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const seeds = Array.from({ length: sized({ short: 4, full: 70 }) }, (_, at) => at + 1);
+
+it.each(seeds)('seed %i breaks no promise', async (seed) => {
+  const faults = [0, 1].map((step) => faultKinds[(2 * seed + step) % faultKinds.length]!);
+  const world = new CacheWorld(seed);
+  // With six replicas, one is a client.
+  expect(await world.run(faults, seed % 4 === 1 ? 6 : 3)).toEqual({});
+  const hits = world.history.calls.filter(({ type, value }) => type === 'get' && value);
+  expect(hits.length).toBeGreaterThan(50);
+});
+
+/** Replaces a method with one that gets the original, bound to the same object. */
+// biome-ignore lint/suspicious/noExplicitAny: each bug knows the method that it replaces
+function plant(target: object, name: string, bug: (...args: any[]) => unknown) {
+  const methods = target as Record<string, (...args: unknown[]) => unknown>;
+  const original = methods[name]!;
+  vi.spyOn(methods, name).mockImplementation(function (this: object, ...args) {
+    return bug(original.bind(this), ...args);
+  });
+}
+
+it.each<[string, FaultKind[], string, () => unknown]>([
+  [
+    'ignores a recovery',
+    ['recovery'],
+    'stale after delete',
+    () => vi.spyOn(Counters.prototype, 'era', 'get').mockReturnValue(0),
+  ],
+  [
+    'gives up on a write to a full store',
+    ['full'],
+    'stale after set',
+    () => plant(Counters.prototype, 'write', (write, ...args) => write(...args).then(() => true)),
+  ],
+  [
+    'ignores its head',
+    [],
+    'stale after clear',
+    () => {
+      vi.spyOn(Counters.prototype, 'free').mockResolvedValue();
+      plant(Counters.prototype, 'versionsOf', async (read, ...args) =>
+        (await read(...args))?.replace(/^\d+/, ''),
+      );
+    },
+  ],
+  [
+    'ignores tags',
+    [],
+    'stale after invalidate',
+    () => plant(Counters.prototype, 'versionsOf', (read, _, count) => read([], count)),
+  ],
+  [
+    'uses its own copy of a key without the stamp',
+    [],
+    'stale after set',
+    () => {
+      let last: unknown;
+      plant(Entries.prototype, 'latest', (latest, key) => (last = latest(key)));
+      plant(Entries.prototype, 'use', (use, stamp) => use(stamp) ?? last);
+    },
+  ],
+  [
+    'uses each read of a counter twice',
+    [],
+    'stale after set',
+    () => {
+      const reads = new Map<string, Promise<unknown>>();
+      plant(Counters.prototype, 'read', (read, counter) => {
+        const earlier = reads.get(counter);
+        return reads.delete(counter) ? earlier : reads.set(counter, read(counter)).get(counter);
+      });
+    },
+  ],
+  [
+    'never asks a writer',
+    [],
+    'hits resume',
+    () => vi.spyOn(Peers.prototype, 'fetch').mockReturnValue(undefined),
+  ],
+])('catches a cache that %s', async (_, faults, violation, plantBug) => {
+  plantBug();
+  let found: string[] = [];
+  for (let seed = 1; seed <= 10 && !found.includes(violation); seed++)
+    found = Object.keys(await new CacheWorld(seed).run(faults));
+  expect(found).toContain(violation);
+});
