@@ -64,7 +64,7 @@ async function printJobs([own]: Systems): Promise<void> {
   await measure(setsPerSecond);
   const [alone, beside] = await inTurns([0, setsPerSecond], measure);
   console.log(
-    `\n| A job, push to result | Alone | Beside ${whole(setsPerSecond)} sets a second | Ratio |`,
+    `\n| A job, push to start | Alone | Beside ${whole(setsPerSecond)} sets a second | Ratio |`,
   );
   console.log('|---|--:|--:|--:|');
   for (const figure of ['medianMs', 'p99Ms'] as const) {

@@ -27,6 +27,9 @@ const missShareMax = 0.03;
 const nothing: Measured = { count: 0, elapsedMs: 0 };
 let store: Store;
 let cache: Cache;
+const jobLatenciesMs: number[] = [];
+/** Comparable between processes. */
+const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
 const randomText = (bytes: number): string =>
   Buffer.from(Array.from({ length: bytes }, () => 48 + 64 * Math.random())).toString();
@@ -40,7 +43,9 @@ async function open(): Promise<Cache> {
     };
   }
   store = await connectQuorate();
-  void store.queue('jobs', json<number>()).work(() => {}, { concurrency: 8 });
+  void store
+    .queue('jobs', json<number>())
+    .work((pushedAtMs) => void jobLatenciesMs.push(nowMs() - pushedAtMs), { concurrency: 8 });
   const shared = store.sharedCache('bench', text, { bytesMax: 2 ** 26 });
   return { get: (key) => shared.get(key), set: (key, value) => shared.set(key, value, { ttlMs }) };
 }
@@ -82,19 +87,19 @@ async function paced(perSecond: number, durationMs: number, call: (count: number
   await Promise.all(calls);
 }
 
-/** The latency from a job's push to its result. */
+/** The latency from a job's push to the start of its handler, in any process. */
 async function jobs(setsPerSecond: number, durationMs: number): Promise<Measured> {
   const queue = store.queue('jobs', json<number>());
   const value = randomText(256);
-  const latenciesMs: number[] = [];
   await Promise.all([
     paced(setsPerSecond, durationMs, (count) => cache.set(`beside/${at}/${count % 1_000}`, value)),
-    paced(jobsPerSecond, durationMs, async (count) => {
-      const startMs = performance.now();
-      await queue.result(await queue.push(count));
-      latenciesMs.push(performance.now() - startMs);
-    }),
+    paced(jobsPerSecond, durationMs, () => queue.push(nowMs())),
   ]);
+  for (let left = 1; left > 0; await sleep(20)) {
+    const { waiting, running } = await queue.counts();
+    left = waiting + running;
+  }
+  const latenciesMs = jobLatenciesMs.splice(0);
   return { count: latenciesMs.length, elapsedMs: durationMs, latenciesMs };
 }
 

@@ -11,6 +11,7 @@ import {
   anyChannel,
   type Entry,
   entryKinds,
+  isOfCache,
   marker,
   messageBytesMax,
   subscriptionsMax,
@@ -322,6 +323,8 @@ export class Link {
     const leftMs = startMs + lingerMs - clock.monotonicMs();
     if (leftMs < 1 || backend.hasManualClock) return undefined;
     if (entries.length < entriesMin || entries.length > entriesMax) return undefined;
+    // A fetch takes four hops, and a get waits for it.
+    if (entries.some(isOfCache)) return undefined;
     const bytes = entries.reduce((sum, { body }) => sum + body.length, 0);
     return bytes > bytesMax ? undefined : this.#client.rest(leftMs);
   }
