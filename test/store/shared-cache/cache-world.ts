@@ -116,8 +116,7 @@ export class CacheWorld {
     const lost = kind === 'recovery' ? voters.slice(1) : running;
     this.#isQuiet = true;
     await cluster.pass(500);
-    await cluster.run(this.#set(voters[0]!, 'lost delete', []));
-    await cluster.run(lost[0]!.store!.flush());
+    await cluster.run(voters[0]!.store!.flush(() => this.#set(voters[0]!, 'lost delete', [])));
     for (const other of running) if (!lost.includes(other)) this.#cutOff(other);
     await cluster.run(this.#call(lost[0]!, { type: 'delete', key: 'lost delete' }));
     for (const replica of lost) cluster.kill(replica, 'lost');
