@@ -32,6 +32,7 @@ import {
   type ValuesMessage,
   type VersionedKey,
 } from './message.ts';
+import { RepeatedRequests } from './repeated-requests.ts';
 import { compareStamps, HybridClock } from './stamp.ts';
 import { bucketCount, type Clocks, type StoreLimits, ValueTable } from './value-table.ts';
 
@@ -85,8 +86,9 @@ export interface Comparison {
 /**
  * Why a peer does not take an entry: it is `full`, the entry is `ahead` of its clock, or it has one
  * that is ahead of ours, which leaves ours `behind`. A `restamped` entry was ahead of both clocks.
+ * An `ignored` one went to a peer that sends no report.
  */
-export type Rejection = 'full' | 'ahead' | 'behind' | 'restamped';
+export type Rejection = 'full' | 'ahead' | 'behind' | 'restamped' | 'ignored';
 
 /** A message to a member, to be sent by packet or by stream according to its size. */
 export interface Outgoing {
@@ -116,6 +118,7 @@ export class ValuesReplica {
   readonly #broadcasts = new Broadcasts();
   /** The entries written here that no warning has named. */
   readonly #unreported = new WeakSet<Entry>();
+  readonly #requests = new RepeatedRequests();
   /** The recent rounds whose peer was synced when it sent its hashes. */
   readonly #syncedRounds = new Set<number>();
   readonly #firstRound: number;
@@ -206,6 +209,7 @@ export class ValuesReplica {
 
   /** Removes expired tombstones and returns their number. Call it periodically. */
   reap(): number {
+    this.#requests.keepOnly(this.#options.peers());
     return this.table.reap();
   }
 
@@ -265,13 +269,15 @@ export class ValuesReplica {
     if (!this.#isOpen(round)) return;
     const isSynced = this.#syncedRounds.delete(round);
     if (isSynced) this.markSynced();
-    this.#options.onCompared({
-      peer,
-      round,
-      isSynced,
-      report,
-      wanted,
-    });
+    if (report === undefined) this.#reportIgnored(peer, round, wanted);
+    this.#options.onCompared({ peer, round, isSynced, report, wanted });
+  }
+
+  #reportIgnored(peer: string, round: number, wanted: readonly EntryKey[]): void {
+    const entries = wanted.flatMap((key) => this.table.get(key) ?? []);
+    const own = entries.filter((entry) => this.#unreported.has(entry));
+    const ignored = this.#requests.record(peer, own, { round, lastRound: this.#round });
+    this.#rejected('ignored', peer, ignored);
   }
 
   /** Returns the entries that `peer` wants, and reports those that it will reject. */
@@ -342,6 +348,7 @@ export class ValuesReplica {
           overridden.push(previous);
         continue;
       }
+      const isUnfair = previous !== undefined && this.#wasDatedBefore(previous, entry);
       const result = this.table.merge(entry);
       if (result === 'full') this.counts.overLimit++;
       if (result !== 'applied') continue;
@@ -349,10 +356,19 @@ export class ValuesReplica {
         previous === undefined || compareEntries(previous, entry) < 0,
         'a merged entry must be newer than the entry it replaces',
       );
+      if (isUnfair) overridden.push(previous);
       if (entries.length <= newsMax) this.#broadcasts.add(entry);
       this.#options.onChange(entry, previous);
     }
     this.#rejected('behind', from, overridden);
+  }
+
+  /** Whether we wrote `own` after `other`, but with a clock that has since proved far behind. */
+  #wasDatedBefore(own: Entry, other: Entry): boolean {
+    if (!this.#unreported.has(own)) return false;
+    const writtenMs = this.table.storedWallMs(own);
+    const wasBehind = writtenMs - own.stamp.wallMs > this.#options.driftMaxMs;
+    return wasBehind && other.stamp.wallMs < writtenMs;
   }
 
   #rejected(rejection: Rejection, peer: string, entries: readonly Entry[]): void {

@@ -143,12 +143,17 @@ export class ValueTable {
     return 'applied';
   }
 
-  /** Dates a stored entry at the time when it was stored, by today's wall clock, and returns it. */
+  /** When an entry was stored, by today's wall clock. */
+  storedWallMs(key: EntryKey): number {
+    const { storedMs } = this.#collections.get(key.collection)!.get(key.key)!;
+    return Math.max(0, Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - storedMs)));
+  }
+
+  /** Dates an entry at the time when it was stored, and returns it. */
   restamp(key: EntryKey): Entry {
     const { entry, storedMs } = this.#collections.get(key.collection)!.get(key.key)!;
     const ageMs = this.#clock.monotonicMs() - storedMs;
-    const wallMs = Math.max(0, Math.floor(this.#clock.wallMs() - ageMs));
-    const dated = { ...entry, stamp: { ...entry.stamp, wallMs } };
+    const dated = { ...entry, stamp: { ...entry.stamp, wallMs: this.storedWallMs(key) } };
     this.#replace({ ...this.#store(dated, this.#limits.tombstoneMs - ageMs), storedMs });
     return dated;
   }
