@@ -112,6 +112,7 @@ export class GossipCore implements GossipMachine {
       times: options.lamportTimes,
       savesKeys: options.savesKeys ?? false,
       ignoreOldEvents: options.ignoreOldEvents ?? false,
+      firstIncarnation: options.incarnation ?? 1,
       membership: () => this.#membership,
       disseminator: () => this.#disseminator,
       mustGo: (reason) => this.#departure.shutdown(reason),

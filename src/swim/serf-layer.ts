@@ -27,6 +27,9 @@ import {
 } from './wire/serf-messages.ts';
 import { WireError } from './wire/wire-error.ts';
 
+/** Our agents count incarnations from their start time in seconds, and Serf's from 1. */
+const datedIncarnationMin = 1e9;
+
 /** The broadcast queues, in priority order for filling a packet. */
 export interface Queues {
   readonly members: BroadcastQueue;
@@ -46,6 +49,8 @@ export class SerfLayer {
   readonly #clock: LamportClock;
   readonly #self: string;
   readonly #ignoreOldEvents: boolean;
+  readonly #table: MemberTable;
+  readonly #firstIncarnation: number;
   /** The other members that a push/pull has listed. */
   readonly #met = new Set<string>();
   tags: ReadonlyMap<string, string>;
@@ -63,6 +68,7 @@ export class SerfLayer {
     times: LamportTimes | undefined;
     savesKeys: boolean;
     ignoreOldEvents: boolean;
+    firstIncarnation: number;
     membership: () => Membership;
     disseminator: () => Disseminator;
     mustGo: (reason: string) => void;
@@ -72,6 +78,8 @@ export class SerfLayer {
     this.#queues = queues;
     this.#self = parts.self;
     this.#ignoreOldEvents = parts.ignoreOldEvents;
+    this.#table = table;
+    this.#firstIncarnation = parts.firstIncarnation;
     this.tags = parts.tags;
     this.coordinates = new Coordinates(context.random);
     this.#clock = new LamportClock(times?.member);
@@ -206,10 +214,19 @@ export class SerfLayer {
       state.statusTimes.has(this.#self) && !others.some((name) => this.#met.has(name));
     // Later, that would also drop new events from members whose clocks are behind this peer's.
     if (purpose.ignoreOldEvents && this.#met.size === 0) this.events.ignoreBefore(state.eventTime);
+    // The first contact with an older cluster may be through a member that we have already met.
+    const meetsElder = others.some((name) => !this.#met.has(name) && this.#startedEarlier(name));
+    if (meetsElder && (purpose.ignoreOldEvents ?? this.#ignoreOldEvents))
+      this.events.mergeOnlyFrom(state.eventTime);
     if (purpose.ignoreOldEvents ?? (isReturn && this.#ignoreOldEvents))
       this.events.skip(state.events);
     else this.events.mergeState(state.events);
     for (const name of others) if (this.members.get(name) !== undefined) this.#met.add(name);
+  }
+
+  #startedEarlier(name: string): boolean {
+    const incarnation = this.#table.get(name)?.incarnation ?? 0;
+    return incarnation >= datedIncarnationMin && incarnation < this.#firstIncarnation;
   }
 
   #takeShared(shared: Uint8Array, join: boolean): void {

@@ -32,6 +32,8 @@ export class UserEvents {
   readonly #table: MemberTable;
   readonly #queue: BroadcastQueue;
   readonly #seen = new SeenRing<Event>(sameEvent);
+  /** Events before this Lamport time are not taken from a push/pull. */
+  #mergedTimeMin = 0;
   /** Events before this Lamport time are ignored. */
   #timeMin = 0;
   /** The newest events of each name, buffered for coalescing. */
@@ -95,6 +97,11 @@ export class UserEvents {
     this.#timeMin = Math.max(this.#timeMin, time);
   }
 
+  /** Like {@link ignoreBefore}, but events that are still being gossiped are delivered. */
+  mergeOnlyFrom(time: number): void {
+    this.#mergedTimeMin = Math.max(this.#mergedTimeMin, time);
+  }
+
   /** Records these events as seen, so that they are never delivered. */
   skip(events: SerfState['events']): void {
     for (const event of events) {
@@ -109,6 +116,7 @@ export class UserEvents {
 
   mergeState(events: SerfState['events']): void {
     for (const event of events) {
+      if (event.lamportTime < this.#mergedTimeMin) continue;
       this.#take({ ...event, payload: event.payload.slice(), coalesce: false }, false);
     }
   }

@@ -82,13 +82,36 @@ test.each([
   },
 );
 
+test.each([
+  ['only the first member', ['a']],
+  ['the first member and the old cluster', ['a', 'c']],
+])('members that restart together get no old events if one joins %s', async (_, seeds) => {
+  const sim = new SimulatedAgents();
+  await sim.start('a');
+  await sim.start('b', ['a']);
+  const c = await sim.start('c', ['a']);
+  c.event('old');
+  await sim.pass(5_000);
+  for (const name of ['a', 'b']) sim.crash(name);
+  const received = [eventNames(await sim.start('a')), eventNames(await sim.start('b', seeds))];
+  await sim.pass(120_000);
+  c.event('new');
+  await sim.pass(60_000);
+  expect(received).toEqual([['new'], ['new']]);
+});
+
 test('a member gets the events that it missed during a partition', async () => {
   const sim = new SimulatedAgents();
   const names = eventNames(await sim.start('a'));
   const b = await sim.start('b', ['a']);
   sim.world.network.partition(['a'], ['b']);
   await sim.pass(60_000);
+  // A member that it has not met does not make them old.
+  sim.address('c');
+  sim.world.network.partition(['a'], ['b', 'c']);
+  await sim.start('c', ['b']);
   for (let count = 0; count < 20; count++) b.event('missed');
+  await sim.pass(10_000);
   sim.world.network.heal();
   await sim.pass(60_000);
   expect(names).toHaveLength(20);
