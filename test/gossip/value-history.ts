@@ -41,6 +41,8 @@ interface Write {
   readonly atMs: number;
   /** The write that the writer held before. */
   readonly overwrote: Write | undefined;
+  /** Whether its writer was told that it is rejected. */
+  isRejected?: boolean;
 }
 
 /** Returns the broken promises of one history. */
@@ -58,7 +60,7 @@ class History {
   readonly #deleted = new Map<string, Life>();
   readonly #calls = new Set<{ what: string; sinceMs: number; life: Life }>();
   readonly #faults: string[] = [];
-  #hadPartition = false;
+  #isPartitioned = false;
   #hadWrongClock = false;
   /** Whether all members once had the setting, and nothing has kept one from it since. */
   #isSettingEstablished = false;
@@ -102,7 +104,7 @@ class History {
       this.#calls.delete(call);
     }
     const holders = this.#running.filter(({ map }) => map!.has('setting')).length;
-    const isDisturbed = this.#hadPartition || this.#hadWrongClock;
+    const isDisturbed = this.#isPartitioned || this.#hadWrongClock;
     if (holders === 0 || isDisturbed) this.#isSettingEstablished = false;
     else if (holders === this.#running.length && this.#calls.size === 0) {
       this.#isSettingEstablished = true;
@@ -140,7 +142,11 @@ class History {
     this.#lives.push(life);
     const warned = ({ keys = [] }: { keys?: string[] }, message: string) => {
       const named = message.startsWith('leaving') ? life.abandoned : life.rejected;
-      for (const key of keys) named.add(key.replace('shared/', ''));
+      for (const key of keys.map((each) => each.replace('shared/', ''))) {
+        named.add(key);
+        const write = this.#writes.findLast((each) => each.writer === life && each.key === key);
+        if (write !== undefined && named === life.rejected) write.isRejected = true;
+      }
     };
     this.#call(life, 'start', async () => {
       const join = this.#names.map((each) => this.#sim.address(each));
@@ -246,12 +252,13 @@ class History {
     const side = this.#names.filter(() => this.#random.below(2) === 0);
     const rest = this.#names.filter((name) => !side.includes(name));
     this.#sim.world.network.partition(side, rest);
-    this.#hadPartition = true;
+    this.#isPartitioned = true;
     this.#isSettingEstablished = false;
   }
 
   #heal(): void {
     this.#sim.world.network.heal();
+    this.#isPartitioned = false;
   }
 
   #breakClock(): void {
@@ -296,10 +303,14 @@ class History {
     });
   }
 
-  /** Whether its writer was told of a rejection, or the writer of one that replaces it was. */
+  /** Whether its writer was told of a rejection, or the writer of one that overwrote it was. */
   #isExcused(write: Write): boolean {
-    const rejected = this.#writes.filter(({ writer, key }) => writer.rejected.has(key));
-    return rejected.some((other) => other.key === write.key && other.id >= write.id);
+    return this.#writes.some((other) => {
+      for (let older: Write | undefined = other; older !== undefined; older = older.overwrote) {
+        if (older === write) return other.isRejected;
+      }
+      return false;
+    });
   }
 
   #undeleted(stayers: readonly Life[]): string[] {
