@@ -105,7 +105,7 @@ test('one-value', async (context) => {
   expect(await reader.servers[0]!.stop('SIGINT')).toBe(0);
   await reader.run('curl http://127.0.0.2:8080/set/6', '6');
   await reader.restart(0);
-  expect(await reader.run('curl http://127.0.0.1:8080/get')).toBe('6');
+  await reader.run('curl http://127.0.0.1:8080/get', '6');
   await reader.type(4);
   await reader.run(`${reader.steps[4]!.at(-1)} | uniq | grep -c ''`, '1');
   await reader.type(5);
