@@ -11,7 +11,7 @@ import {
 import { dropYielding } from '../workflow/yielding-events.ts';
 import { hasFailedByWaiting } from './lifecycle.ts';
 import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
-import type { FinishedState, QueueState, RecordItem } from './queue-state.ts';
+import { type FinishedState, mayResume, type QueueState, type RecordItem } from './queue-state.ts';
 import { applyRetention, retain, spareIfNeeded } from './retention.ts';
 import { takeSuccessor } from './successors.ts';
 import { mergeTickets } from './tickets.ts';
@@ -42,8 +42,7 @@ export function finishItem(
   if (successor !== undefined && state === 'cancelled')
     item.tickets = mergeTickets(view, name, item, successor);
   if (state === 'cancelled') giveBackUnseen(layout, item);
-  // A parent's retry resumes an orphan, which then needs its events.
-  if (state === 'cancelled' && !item.isOrphan) dropYielding(layout, item, 'cancelled');
+  if (state === 'cancelled' && !mayResume(item)) dropYielding(layout, item, 'cancelled');
   // These come before the children are cancelled, because retention may then remove the item.
   const isSpared = spareIfNeeded(layout, item);
   // A failed run needs its starter after a retry.

@@ -211,6 +211,8 @@ export interface RecordItem extends Item {
   formerParents?: ParentLink[] | undefined;
   /** It was cancelled because no parent needed it, so a new parent may push its id again. */
   isOrphan?: boolean | undefined;
+  /** It is an orphan whose parent can never be retried. */
+  isAbandoned?: true | undefined;
   /** Set if it was cancelled while it ran: that claim, and how its handler ended. See `stopping.ts`. */
   stop?: { readonly token: number; ending?: 'returned' | 'stopped' | 'unknown' } | undefined;
   /** Set if it was pushed as a replacement. It is part of its steps' idempotency keys. */
@@ -330,6 +332,10 @@ export function countSpared(queue: QueueState, { state }: RecordItem, change: 1 
   queue.spared[state] += change;
   assert(queue.spared[state] >= 0, 'each spared item is counted');
 }
+
+/** Whether a parent's retry may resume this cancelled item, which then needs its waits and events. */
+export const mayResume = ({ isOrphan, isAbandoned }: RecordItem): boolean =>
+  isOrphan === true && !isAbandoned;
 
 /** Call it before an item that has run starts again. */
 export function noteRestart(item: RecordItem, nowMs: number): void {

@@ -4,7 +4,7 @@
  * so the child's retention does not matter.
  */
 import { type ByteString, toText } from '../byte-string.ts';
-import type { ParentLink, RecordItem } from '../queue/queue-state.ts';
+import { mayResume, type ParentLink, type RecordItem } from '../queue/queue-state.ts';
 import { stoppedChannel } from '../queue/stopping.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { View } from '../view.ts';
@@ -92,7 +92,15 @@ export function cancelOrphan(children: Items, subject: ByteString): void {
   const isLinked = parents.some((link) => link.queue === queue && link.id === id.join('/'));
   if (!isLinked || !isUnwanted(children, child)) return;
   child.isOrphan = true;
+  const hasLevel = children.view.has('yielding-events');
+  if (hasLevel && isGivenUp(children.sibling(queue!), id.join('/'))) child.isAbandoned = true;
   children.move(child, 'cancelled');
+}
+
+/** Whether the parent was deleted, or ended by `cancel()` of itself or of an ancestor. */
+function isGivenUp(parents: Items, id: ByteString): boolean {
+  const parent = parents.unfinished(id) ?? parents.failed(id) ?? parents.completedOrCancelled(id);
+  return parent === undefined || (parent.state === 'cancelled' && !mayResume(parent));
 }
 
 /** A child keeps running if its parents only joined it and did not push it, or if one still waits. */

@@ -99,10 +99,17 @@ export type EventKind = 'plain' | 'kept' | 'yielding';
 
 export function deliverEvents(view: View, events: readonly ItemEvent[], kind: EventKind): void {
   const received = new ReceivedKeys(events);
-  for (const event of events) deliverEvent(view, event, targetOf(view, event, received), kind);
+  const receivers = new Map<RecordItem, Items>();
+  for (const event of events) {
+    const target = targetOf(view, event, received);
+    deliverEvent(view, event, target, kind);
+    if (target.item !== undefined) receivers.set(target.item, target.layout);
+  }
+  // Only now, because it changes the list of keys that `received` has read.
+  for (const [item, layout] of receivers) makeRoom(layout, item);
 }
 
-/** Delivers an event that has been checked. An event for an unknown item is dropped. */
+/** Delivers an event that has been checked. An event for an unknown item is dropped. Call `makeRoom` next. */
 export function deliverEvent(
   view: View,
   event: ItemEvent,
@@ -125,9 +132,7 @@ export function deliverEvent(
   const stored: StoredEvent = { name, value, key, ...(arrival !== false && { arrival }) };
   if (isKept) stored.kept = { origin: newIncarnation(view.nowMs, Number(arrival)), successors: 0 };
   if (kind === 'yielding') stored.kept = { ...stored.kept!, yields: true };
-  if (offerEvent(layout, item, journal, stored)) return;
-  journal.events.push(stored);
-  makeRoom(layout, item, journal);
+  if (!offerEvent(layout, item, journal, stored)) journal.events.push(stored);
 }
 
 /** Ends the first pending wait for this event, if there is one. The journal's size must include the event. */

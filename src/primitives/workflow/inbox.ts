@@ -6,7 +6,7 @@
 
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../byte-string.ts';
-import type { NewItem, RecordItem } from '../queue/queue-state.ts';
+import { mayResume, type NewItem, type RecordItem } from '../queue/queue-state.ts';
 import { delayOf, type StoredPush, storedPush } from '../queue/successors.ts';
 import {
   addEventSize,
@@ -94,8 +94,7 @@ export function giveBack(items: Items, item: RecordItem, unread: readonly Step[]
 
 /** For a cancelled item. If it has not run since it suspended, it never got the outcomes after that. */
 export function giveBackUnseen(items: Items, item: RecordItem): void {
-  // A parent's retry resumes an orphan, which then needs its waits.
-  if (!item.hasStarter || item.isOrphan) return;
+  if (!item.hasStarter || mayResume(item)) return;
   const { suspended } = journalOf(items, item) ?? {};
   if (suspended === undefined || suspended.startedMs !== item.startedMs || item.stop) return;
   const unseen = stepsOf(items, item, suspended.seen).filter(

@@ -22,11 +22,13 @@ import {
   takeInbox,
 } from './inbox.ts';
 import {
+  addEventSize,
   editJournal,
   type Items,
   type Journal,
   journalOf,
   rewriteSteps,
+  type StoredEvent,
   stepsOf,
 } from './journal.ts';
 import { setStepKeys, stepKeysOf } from './step-keys.ts';
@@ -58,7 +60,7 @@ export function startNextRun(
     item.eventMode === 'yielding' && item.keepFailed === false && !needsOtherCode(item);
   const staysRetrievable =
     item.state === 'failed' && (keepsFailed || item.hasStarter) && !isUnwanted;
-  if (staysRetrievable) moveToOtherId(runs, item);
+  if (staysRetrievable) moveToOtherId(runs, item, inbox?.events ?? []);
   else runs.remove(item);
   const run = runs.insert(next.push, next.body, next.delayMs);
   if (inbox !== undefined) fillInbox(runs, run, inbox);
@@ -88,20 +90,23 @@ export function successorForEvents(items: Items, item: RecordItem): NextRun | un
   // Step keys derive from the event, so they are the same if a recovery repeats this completion.
   const { origin, successors } = oldest.kept!;
   editJournal(items, item);
-  oldest.kept = { origin, successors: successors + 1 };
+  oldest.kept = { ...oldest.kept!, successors: successors + 1 };
   const starter = starterOf(items, item);
   assert(starter !== undefined, 'a run with a successor for its events has a starter');
   return { ...starter, push: { ...starter.push, incarnation: `${origin}.${successors}` } };
 }
 
 /** The item keeps its steps and their keys. Its children are cancelled, and a retry resumes them. */
-function moveToOtherId(runs: Runs, item: RecordItem): void {
+function moveToOtherId(runs: Runs, item: RecordItem, passedEvents: readonly StoredEvent[]): void {
   const { view, name } = runs;
   const [body, journal, steps] = [runs.bodyOf(item), journalOf(runs, item), stepsOf(runs, item)];
   const keys = stepKeysOf(runs, item);
   // The next run has these. A copy in each failed run would multiply them during an outage.
   const passedOn = journal?.sent?.filter(([, , isKept]) => isKept) ?? [];
-  const freed = passedOn.reduce((sum, [event, key]) => sum + event.length + key.length, 0);
+  const keysSize = passedOn.reduce((sum, [event, key]) => sum + event.length + key.length, 0);
+  const freed = view.has('yielding-events')
+    ? passedEvents.reduce(addEventSize, keysSize)
+    : keysSize;
   // Only the transaction replaces a failed run that has had no kept event.
   const eventMode =
     !item.hasStarter && view.has('yielding-events') ? modeAfterTransaction(item) : item.eventMode;

@@ -24,7 +24,6 @@ import {
   stepsOf,
 } from './journal.ts';
 import { holdsEvent, type Step, stepRefShape } from './step-record.ts';
-import { inheritMode } from './yielding-events.ts';
 
 const feature = 'durable steps';
 const since = 'run-endings';
@@ -123,13 +122,13 @@ export const continueRun = rule({
       'invokedBy',
       'hasSuccessor',
       'formerId',
+      'eventMode',
       'startedMs',
       'firstStartedMs',
     ] as const)
       if (item[field] !== undefined) Object.assign(next, { [field]: item[field] });
     if (starter !== undefined) setStarter(layout, next, starter);
     const journal = fillInbox(layout, next, { events, sent });
-    inheritMode(next, item, events);
     if (hasRead) journal.hasRead = true;
     if (lingerMs !== undefined) journal.lingerMs = lingerMs;
     if (origin !== undefined) journal.origin = origin;

@@ -82,6 +82,7 @@ function actionFor(
 function resume(children: RecordLayout, child: RecordItem): void {
   const { isOrphan } = child;
   child.isOrphan = undefined;
+  if (child.isAbandoned) child.isAbandoned = undefined;
   if (child.stop !== undefined) child.stop = undefined;
   resetAttempts(child);
   children.requeueInTurn(child, 0);

@@ -46,6 +46,7 @@ import {
   wakeBatchShape,
 } from './step-record.ts';
 import { wakeHandler, wakeMsForUnseen } from './wake-ups.ts';
+import { makeRoom } from './yielding-events.ts';
 
 /** The journal state that a handler needs to resume an item. */
 export interface Recorded {
@@ -295,6 +296,7 @@ export const sendEvent = rule({
     checkRoom(layout, item, 'events', eventSize(event));
     view.requireSpace();
     deliverEvent(view, event, target);
+    makeRoom(layout, item);
     return true;
   },
 });

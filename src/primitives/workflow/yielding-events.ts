@@ -2,13 +2,15 @@
  * The events of the send-or-start *transaction* yield to what the program asks for. Those of `sendOrStart()`,
  * and those stored before release 0.8, do not. A yielding event passes from run to run like any kept one
  * (`inbox.ts`), and is dropped in three cases:
- * - Its run is cancelled.
+ * - `cancel()` ends its run, or an ancestor of that.
  * - `keepFailed` deletes its failed run.
  * - A finished run has left it unread, and a send needs its room. With 1,000 such events in the inbox, a
  *   send of three drops the three oldest. Events that were sent to a live run still fill its inbox.
+ *
+ * The idempotency key of a dropped event is forgotten, so the event can be sent again.
  */
 import type { QueueState, RecordItem } from '../queue/queue-state.ts';
-import { queueKey } from '../queue/queue-state.ts';
+import { isFinished, queueKey } from '../queue/queue-state.ts';
 import type { DropReason } from '../view.ts';
 import {
   addEventSize,
@@ -47,8 +49,9 @@ export function leftOver(event: StoredEvent): StoredEvent {
 }
 
 /** Drops the oldest events that give way, until the inbox is within its limits. */
-export function makeRoom(items: Items, item: RecordItem, journal: Journal): void {
-  const { events } = journal;
+export function makeRoom(items: Items, item: RecordItem): void {
+  if (!item.hasStarter && item.formerId === undefined) return;
+  const { events = [] } = journalOf(items, item) ?? {};
   const candidates = events.filter((event) => givesWay(event, item));
   if (candidates.length === 0) return;
   let size = events.reduce(addEventSize, 0);
@@ -79,8 +82,20 @@ function drop(
   const journal = editJournal(items, item);
   const left = journal.events.filter((event) => !dropped.has(event));
   journal.events.splice(0, journal.events.length, ...left);
-  journal.size -= [...dropped].reduce(addEventSize, 0);
+  forgetKeys(journal, dropped);
+  const size = [...dropped].reduce(addEventSize, 0);
+  journal.size -= size;
   const queue = view.records.edit<QueueState>(queueKey(name));
+  const freedBytes = Math.min(size, item.bytes);
+  item.bytes -= freedBytes;
+  if (isFinished(item.state) && !item.isSpared) queue.retainedBytes[item.state] -= freedBytes;
   queue.droppedEvents = (queue.droppedEvents ?? 0) + dropped.size;
   view.reportDrop({ queue: name, id: item.id, count: dropped.size, reason });
+}
+
+function forgetKeys(journal: Journal, dropped: ReadonlySet<StoredEvent>): void {
+  const keyed = [...dropped].filter(({ key }) => key !== undefined);
+  if (keyed.length === 0 || journal.sent === undefined) return;
+  const forgotten = new Set(keyed.map(({ name, key }) => `${key}/${name}`));
+  journal.sent = journal.sent.filter(([name, key]) => !forgotten.has(`${key}/${name}`));
 }

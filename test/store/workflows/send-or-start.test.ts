@@ -402,6 +402,96 @@ describe("the transaction's events yield", () => {
     expect(t.records().filter((key) => /starter|step|spared/.test(key))).toEqual([]);
   });
 
+  it('to cancel() of a successor, also the one that started it', async () => {
+    const t = setUp(async (run, book) => {
+      await run.sleep('collect', 1_000);
+      await book(await run.waitFor('e'));
+    });
+    await sendMany(t, [1, 2, 3]);
+    await t.pass(1_500);
+    expect([t.events(), await t.flow.cancel('a')]).toEqual([[1], true]);
+    await sendMany(t, [4]);
+    await t.pass(5_000);
+    expect([t.events(), await dropped(t)]).toEqual([[1, 4], 2]);
+  });
+
+  it('to the keepFailed of a successor', async () => {
+    const t = setUp(once, { keepFailed: { count: 0 } });
+    await sendMany(t, [1, 2]);
+    await t.pass(500);
+    t.state.isDown = true;
+    await t.pass(5_000);
+    expect([t.events(), await failedIds(t)]).toEqual([[1], []]);
+  });
+
+  it.each([
+    ['parent', 'cancelled', [2]],
+    ['grandparent', 'cancelled', [2]],
+    ['parent', 'outrun', [1, 2]],
+  ])('to cancel() of an ancestor: the %s is %s', async (top, fate, expected) => {
+    const t = setUp(async (run, book) => {
+      await run.sleep('collect', 10_000);
+      await book(await run.waitFor('e'));
+    });
+    const parents = t.store.workflow('parents', json());
+    void parents.work(async (level, run) => {
+      if (level === 'grandparent') return run.invoke('down', parents, 'parent');
+      const child = run.invoke('down', t.flow, null, { id: 'a' });
+      if (fate === 'cancelled') return child;
+      child.catch(() => {});
+      await run.sleep('patience', 1_500);
+    });
+    await parents.push(top, { id: 'top' });
+    await t.pass(1_000);
+    await t.transaction(1);
+    if (fate === 'cancelled') await parents.cancel('top');
+    await t.pass(1_000);
+    expect((await t.flow.get('a'))!.state).toBe('cancelled');
+    await t.transaction(2);
+    await t.pass(60_000);
+    expect(t.events()).toEqual(expected);
+  });
+
+  it('and one that was dropped can be sent again with its key', async () => {
+    const t = setUp(once);
+    await t.flow.pause();
+    await t.transaction(1);
+    await t.call(2);
+    await t.flow.cancel('a');
+    await t.flow.resume();
+    for (const event of [1, 2]) await t.transaction(event);
+    await t.pass(5_000);
+    expect(t.events()).toEqual([2, 1]);
+  });
+
+  it('and count towards keepFailed only in the run that holds them', async () => {
+    const t = setUp(() => Promise.reject(new PermanentError('down')), {
+      keepFailed: { bytes: 250_000 },
+    });
+    await sendMany(t, ['x'.repeat(100_000)]);
+    for (const event of [1, 2, 3]) {
+      await t.pass(1_000);
+      await sendMany(t, [event]);
+    }
+    await t.pass(1_000);
+    expect(await failedIds(t)).toHaveLength(4);
+  });
+
+  it('but not if the run has read one of sendOrStart() before it continued', async () => {
+    const t = setUp(
+      async (run, book) => {
+        const event = await run.waitFor('e');
+        return event === 1 ? run.continueAsNew(event) : book(event);
+      },
+      { keepFailed: { count: 0 } },
+    );
+    t.state.isDown = true;
+    await t.call(1);
+    await t.transaction(2);
+    await t.pass(5_000);
+    expect(await failedIds(t)).toEqual(['a']);
+  });
+
   it('to the keepFailed of the queue, also in a run that has moved', async () => {
     const t = setUp(once, { keepFailed: { ageMs: 60_000 } });
     t.state.isDown = true;
