@@ -46,9 +46,11 @@ export class RollbackWindow {
   }
 
   step(view: RoleView): void {
+    // One reading of the clock: windows that open together must end together, or the older level would be active alone.
+    const nowMs = this.#host.member.wallMs();
     const windows = windowedReleases.map((release) => ({
       release,
-      state: this.#state(release, view),
+      state: this.#state(release, view, nowMs),
     }));
     void this.#write(windows.flatMap(({ release, state }) => marksFor(release, state)));
     const ending = windows.findLast(({ state }) => state.name === 'ending');
@@ -103,7 +105,7 @@ export class RollbackWindow {
     return { release, rollback: state.name === 'open' ? { untilMs: state.untilMs } : {} };
   }
 
-  #state(release: Release, { members }: RoleView): WindowState {
+  #state(release: Release, { members }: RoleView, nowMs = this.#host.member.wallMs()): WindowState {
     const { member, settings } = this.#host;
     if (member.knows(release)) return { name: 'ended' };
     const reports = members.flatMap(({ state, report }) => (state !== 'silent' && report) || []);
@@ -120,7 +122,7 @@ export class RollbackWindow {
       windowsMs: [settings, ...reports, ...candidates].flatMap(
         (each) => each.rollbackWindowMs ?? [],
       ),
-      clocksMs: [member.wallMs(), ...reports.flatMap(({ wallMs }) => wallMs ?? [])],
+      clocksMs: [nowMs, ...reports.flatMap(({ wallMs }) => wallMs ?? [])],
     });
   }
 
