@@ -3,7 +3,7 @@
  * runs, so a new one fails here until it is in the generator and keeps each contract.
  */
 
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it, vi } from 'vitest';
 import { releaseOf } from '../../../src/base/behaviours.ts';
 import { allFeatures } from '../../../src/base/features.ts';
 import { type Command, encodeCommand } from '../../../src/kv/command.ts';
@@ -12,7 +12,11 @@ import type { AppliedBatch } from '../../../src/primitives/native/batch-runner.t
 import { isRejection } from '../../../src/primitives/native/rejections.ts';
 import { authorizeRetry } from '../../../src/primitives/native/retry-access.ts';
 import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
+import { delayReasonOf } from '../../../src/primitives/queue/delay-reason.ts';
+import { idOfEntry, type RecordItem } from '../../../src/primitives/queue/queue-state.ts';
+import { RecordLayout } from '../../../src/primitives/queue/record-layout.ts';
 import type { AnyRule, NativeView } from '../../../src/primitives/view.ts';
+import { journalOf } from '../../../src/primitives/workflow/journal.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
 import { releasedRules } from '../../compat/released-rules.ts';
@@ -28,7 +32,47 @@ const facts = {
   changedBeforeRejecting: new Set<string>(),
   ignoredFence: new Set<string>(),
   retriedAsRoot: new Set<string>(),
+  changedAsQuery: new Set<string>(),
+  requeuedBusyItem: new Set<string>(),
+  jumpedQueue: new Set<string>(),
 };
+
+/** The running operation, and the item that it names without holding its claim. */
+let current: { name: string; id: unknown } | undefined;
+
+/** The fuzzer rarely names a delayed item by chance. */
+function aimedAtDelayed(view: NativeView, args: unknown): unknown {
+  const { queue, id, delayMs } = Object(args);
+  if (queue === undefined || id === undefined || delayMs === undefined) return args;
+  const [entry] = RecordLayout.of(view, queue).entries('delayed', 1);
+  return entry === undefined ? args : { ...Object(args), id: idOfEntry(entry) };
+}
+
+/** Notes who makes an item wait whose code, or whose run's journal, decides when it goes on. */
+function watchItems(): void {
+  const note = (layout: RecordLayout, item: RecordItem, state: string): void => {
+    const reason = delayReasonOf(layout.name, item, journalOf(layout, item)) ?? item.state;
+    const isBusy = ['running', 'sleeping', 'step-backoff', 'held-hook-call'].includes(reason);
+    const isRequeued = state === 'waiting' || state === 'delayed';
+    if (current?.id === item.id && isBusy && isRequeued) facts.requeuedBusyItem.add(current.name);
+  };
+  const layouts = RecordLayout.prototype;
+  const { move, reindex, requeueInTurn } = layouts;
+  vi.spyOn(layouts, 'move').mockImplementation(function (this: RecordLayout, ...args) {
+    note(this, args[0], args[1]);
+    move.apply(this, args);
+  });
+  vi.spyOn(layouts, 'reindex').mockImplementation(function (this: RecordLayout, ...args) {
+    if (args[2] !== undefined) note(this, args[0], 'delayed');
+    reindex.apply(this, args);
+  });
+  vi.spyOn(layouts, 'requeueInTurn').mockImplementation(function (this: RecordLayout, ...args) {
+    const [item, delayMs] = args;
+    const jumps = item.state === 'delayed' && delayMs === 0;
+    if (current !== undefined && jumps) facts.jumpedQueue.add(current.name);
+    requeueInTurn.apply(this, args);
+  });
+}
 
 /** A view that reports each check, as with users enabled. */
 function watching(view: NativeView, onCheck: (name: string, args: unknown[]) => void): NativeView {
@@ -47,18 +91,23 @@ function watching(view: NativeView, onCheck: (name: string, args: unknown[]) => 
 
 function watch(rule: AnyRule): void {
   const { name, run } = rule;
-  rule.run = (given, args, blobs) => {
+  rule.run = (given, generated, blobs) => {
     const view = given as NativeView;
+    const args = aimedAtDelayed(view, generated);
     const used = new Set<string>();
     const watched = watching(view, (method) => used.add(method));
     const { changes } = view.records;
+    const hasEffect = () =>
+      view.records.changes !== changes || used.has('put') || used.has('delete');
     const attempt = (withArgs: unknown) => {
+      current = { name, id: Object(withArgs).id };
       try {
         return run(watched, withArgs, blobs);
       } catch (error) {
-        if (isRejection(error) && view.records.changes !== changes)
-          facts.changedBeforeRejecting.add(name);
+        if (isRejection(error) && hasEffect()) facts.changedBeforeRejecting.add(name);
         throw error;
+      } finally {
+        current = undefined;
       }
     };
     if (takesFence(rule, args)) {
@@ -68,9 +117,9 @@ function watch(rule: AnyRule): void {
     used.clear();
     const result = attempt(args);
     facts.succeeded.add(name);
-    const hasEffect = view.records.changes !== changes || used.has('put') || used.has('delete');
+    if (rule.query && hasEffect()) facts.changedAsQuery.add(name);
     if (used.has('authorize')) facts.authorized.add(name);
-    else if (hasEffect) facts.unauthorized.add(name);
+    else if (hasEffect()) facts.unauthorized.add(name);
     if (used.has('requireSpace')) facts.requiredSpace.add(name);
     if (!rule.query && needsRootToRetry(rule, args)) facts.retriedAsRoot.add(name);
     return result;
@@ -137,10 +186,12 @@ const isCovered = () =>
 beforeAll(() => {
   const originals = rules.map((rule) => [rule, rule.run] as const);
   for (const rule of rules) watch(rule);
+  watchItems();
   try {
     for (let seed = 1; seed <= 12 && !isCovered(); seed++) applyGenerated(seed);
   } finally {
     for (const [rule, run] of originals) rule.run = run;
+    vi.restoreAllMocks();
   }
 });
 
@@ -181,8 +232,18 @@ it('an operation that takes `holding` rejects a stale fence', () => {
   expect(sorted(facts.ignoredFence)).toEqual([]);
 });
 
-it('a rejected operation has changed no record', () => {
+it('a query or a rejected operation has changed nothing', () => {
   expect(sorted(facts.changedBeforeRejecting)).toEqual([]);
+  expect(sorted(facts.changedAsQuery)).toEqual([]);
+});
+
+it('only its worker or an event requeues an item that runs, sleeps, backs off from a step or is held', () => {
+  const allowed = ['resume', 'send', 'send-or-start'];
+  expect(sorted(facts.requeuedBusyItem).filter((name) => !allowed.includes(name))).toEqual([]);
+});
+
+it('a delayed item that becomes due takes a new turn', () => {
+  expect(sorted(facts.jumpedQueue)).toEqual([]);
 });
 
 it('a command checks for space, unless it frees space or lets work go on in a full store', () => {
