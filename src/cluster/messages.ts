@@ -57,7 +57,7 @@ export type CoordinatorRequest =
 /** Asks for an upload. A caller that repeats its request passes the ticket that it got. */
 export interface FlushRequest {
   readonly type: 'flush';
-  /** No application waits for it, so it may share a later upload. Release 0.7 ignores this. */
+  /** A worker asks for it, not `flush()`, so it may share a later upload. Release 0.7 ignores this. */
   readonly canWait?: true | undefined;
   readonly ticket?: string | undefined;
 }
