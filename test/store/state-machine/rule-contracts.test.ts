@@ -93,7 +93,7 @@ function watch(rule: AnyRule): void {
   const { name, run } = rule;
   rule.run = (given, generated, blobs) => {
     const view = given as NativeView;
-    const args = aimedAtDelayed(view, generated);
+    const args = name === 'push' ? generated : aimedAtDelayed(view, generated);
     const used = new Set<string>();
     const watched = watching(view, (method) => used.add(method));
     const { changes } = view.records;
@@ -188,7 +188,7 @@ beforeAll(() => {
   for (const rule of rules) watch(rule);
   watchItems();
   try {
-    for (let seed = 1; seed <= 12 && !isCovered(); seed++) applyGenerated(seed);
+    for (let seed = 1; seed <= 40 && !isCovered(); seed++) applyGenerated(seed);
   } finally {
     for (const [rule, run] of originals) rule.run = run;
     vi.restoreAllMocks();

@@ -439,7 +439,7 @@ describe("the transaction's events yield", () => {
       const child = run.invoke('down', t.flow, null, { id: 'a' });
       if (fate === 'cancelled') return child;
       child.catch(() => {});
-      await run.sleep('patience', 1_500);
+      return run.sleep('patience', 1_500);
     });
     await parents.push(top, { id: 'top' });
     await t.pass(1_000);
