@@ -40,11 +40,12 @@ const facts = {
 /** The running operation, and the item that it names without holding its claim. */
 let current: { name: string; id: unknown } | undefined;
 
-/** The fuzzer rarely names a delayed item by chance. */
-function aimedAtDelayed(view: NativeView, args: unknown): unknown {
+/** The fuzzer rarely names a delayed or running item by chance. */
+function aimed(view: NativeView, args: unknown): unknown {
   const { queue, id, delayMs } = Object(args);
   if (queue === undefined || id === undefined || delayMs === undefined) return args;
-  const [entry] = RecordLayout.of(view, queue).entries('delayed', 1);
+  const layout = RecordLayout.of(view, queue);
+  const [entry] = layout.entries(delayMs === 0 ? 'delayed' : 'running', 1);
   return entry === undefined ? args : { ...Object(args), id: idOfEntry(entry) };
 }
 
@@ -93,7 +94,7 @@ function watch(rule: AnyRule): void {
   const { name, run } = rule;
   rule.run = (given, generated, blobs) => {
     const view = given as NativeView;
-    const args = name === 'push' ? generated : aimedAtDelayed(view, generated);
+    const args = name === 'push' ? generated : aimed(view, generated);
     const used = new Set<string>();
     const watched = watching(view, (method) => used.add(method));
     const { changes } = view.records;
