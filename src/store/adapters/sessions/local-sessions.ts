@@ -45,13 +45,14 @@ export class LocalSessions implements Sessions {
     const map = new SessionMap<SessionContent>(store, settings.prefix, settings.call);
     this.map = map;
     this.#logger = logger;
+    this.#mirror = new Mirror(store.core, settings);
+    this.#busy = new BusySessions(store.core.clock, this.#mirror.feed);
     this.#host = {
       map,
+      busy: this.#busy,
       overlaps: new Overlaps(store.core, map, settings.call),
       ttlMs: settings.ttlMs,
     };
-    this.#mirror = new Mirror(store.core, settings);
-    this.#busy = new BusySessions(store.core.clock, this.#mirror.feed);
     this.#extensions = new Extensions(client, map);
   }
 

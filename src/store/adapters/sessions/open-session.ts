@@ -6,8 +6,9 @@
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
 import { jsonText } from '../../keys/formats.ts';
+import type { BusySessions } from './busy-sessions.ts';
 import { FieldUse, untracked } from './field-use.ts';
-import { merge } from './merge.ts';
+import { changedFields, merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
 import type { Found, Seen, SessionMap } from './session-map.ts';
@@ -17,6 +18,7 @@ import { lifetimeMs, type SessionContent, withCookieOf } from './stored-sessions
 export interface SessionHost {
   readonly map: SessionMap<SessionContent>;
   readonly overlaps: Overlaps;
+  readonly busy: BusySessions;
   /** The lifetime of a session whose cookie has none. */
   readonly ttlMs: number;
 }
@@ -148,10 +150,11 @@ export class OpenSession {
     ttlMs: number,
     stored: Found<SessionContent>,
   ): Promise<Draft<SessionContent>> {
-    const { overlaps } = this.#host;
+    const { overlaps, busy } = this.#host;
     const base = this.#baseText && JSON.parse(this.#baseText).value;
     const merged = base && merge({ base, own: { ...own }, stored: { ...stored.value } }, this.#use);
     if (!merged) {
+      if (base) busy.noteCollision(changedFields(base, { ...stored.value }));
       await this.#checkWasCurrent(stored);
       this.hasOthersCookie = false;
       return { session: own, ttlMs, settlesMs: await overlaps.settlesMs() };
