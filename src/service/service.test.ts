@@ -266,6 +266,21 @@ test('a request that is half received at the signal is answered', async () => {
   expect(await text(socket)).toMatch(/connection: close.*done$/s);
 });
 
+test('pipelined requests that are in flight at the signal are all answered', async () => {
+  let entered = 0;
+  const service = run(({ signal }) => async (_, response) => {
+    entered++;
+    await once(signal, 'abort');
+    response.end('done');
+  });
+  const { socket } = await connected(service);
+  socket.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(3));
+  await expect.poll(() => entered).toBe(3);
+  service.emit('signal');
+  expect((await text(socket)).match(/done/g)).toHaveLength(3);
+  expect(await service.exited).toBe(0);
+});
+
 test('an upgraded connection is not waited for', async () => {
   const service = run(({ server }) => void server.on('upgrade', () => {}), { drainMs: Infinity });
   const { server, socket } = await connected(service);

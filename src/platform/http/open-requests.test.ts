@@ -24,7 +24,7 @@ test('a pipelined request counts once it has the connection, which it may never 
   const [server, requests] = [new EventEmitter(), new OpenRequests(new NodeClock())];
   requests.follow(server);
   const response = Object.assign(new EventEmitter(), { socket: null });
-  server.emit('request', {}, response);
+  server.emit('request', { socket: {} }, response);
   await requests.ended();
   response.emit('socket');
   const ended = vi.fn();

@@ -8,6 +8,8 @@ const checkEveryMs = 25;
 
 export class OpenRequests {
   readonly #open = new ChurnMap<ServerResponse, ServerResponse>();
+  /** The connections on which a request has waited behind another. */
+  readonly #pipelining = new WeakSet<object>();
   readonly #clock: Clock;
   /** When the last request arrived, on the monotonic clock. */
   arrivedAtMs = Number.NEGATIVE_INFINITY;
@@ -20,14 +22,15 @@ export class OpenRequests {
   follow(server: {
     prependListener(
       event: 'request',
-      listener: (_: unknown, response: ServerResponse) => void,
+      listener: (request: { readonly socket: object }, response: ServerResponse) => void,
     ): unknown;
   }): void {
-    server.prependListener('request', (_, response) => {
+    server.prependListener('request', (request, response) => {
       this.arrivedAtMs = this.#clock.monotonicMs();
+      if (response.socket !== null) return this.#add(response);
+      this.#pipelining.add(request.socket);
       // A pipelined response waits behind another, and Node 20 never closes it if the client leaves then.
-      if (response.socket === null) response.once('socket', () => this.#add(response));
-      else this.#add(response);
+      response.once('socket', () => this.#add(response));
     });
   }
 
@@ -61,10 +64,11 @@ export class OpenRequests {
     for (const response of this.#open.values().filter(isEventStream)) response.destroy();
   }
 
-  /** Tells the clients not to reuse the connections of the requests in flight. */
+  /** Tells the clients not to reuse the connections of the requests in flight, unless that would drop pipelined responses. */
   endKeepAlive(): void {
     for (const response of this.#open.values())
-      if (!response.headersSent) response.setHeader('connection', 'close');
+      if (!response.headersSent && !this.#pipelining.has(response.req.socket))
+        response.setHeader('connection', 'close');
   }
 }
 
