@@ -162,7 +162,12 @@ export class Lifecycle implements Application {
       },
       settled: workersEnded,
       servesUntilMs: () =>
-        servesUntilMs({ signalAtMs, lastRequestAtMs: this.#requests.arrivedAtMs }),
+        servesUntilMs({
+          signalAtMs,
+          lastRequestAtMs: this.#requests.arrivedAtMs,
+          hasOpenRequest: !this.#requests.areAnswered,
+          nowMs: this.#clock.monotonicMs(),
+        }),
     });
   }
 }

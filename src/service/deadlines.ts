@@ -40,16 +40,22 @@ export function closeAfterMs({ drainMs, graceMs, hooksMs }: Deadlines): number {
 export interface Serving {
   readonly signalAtMs: number;
   readonly lastRequestAtMs: number;
+  readonly hasOpenRequest: boolean;
+  readonly nowMs: number;
 }
 
 /** This leaves 4 s of the usual 30 for closing. */
 const servingMsMax = 26_000;
 /** After so long without a request, the load balancer has dropped the replica. */
-const quietMs = 10_000;
+const quietMs = 15_000;
 
-/** Until when requests keep the store open, if {@link closeAfterMs} has passed. */
-export function servesUntilMs({ signalAtMs, lastRequestAtMs }: Serving): number {
-  return Math.min(signalAtMs + servingMsMax, lastRequestAtMs + quietMs);
+/** Until when requests keep the store open, now that {@link closeAfterMs} has passed. */
+export function servesUntilMs(serving: Serving): number {
+  const { signalAtMs, lastRequestAtMs, hasOpenRequest, nowMs } = serving;
+  const stillArrive = nowMs - lastRequestAtMs < quietMs;
+  // One from before the signal has had its drain.
+  const isAnswering = hasOpenRequest && lastRequestAtMs >= signalAtMs;
+  return stillArrive || isAnswering ? signalAtMs + servingMsMax : nowMs;
 }
 
 /** When the process exits, even if the store has not closed. */

@@ -6,13 +6,21 @@ import { deadlinesOf, servesUntilMs } from './deadlines.ts';
 import { Shutdown } from './shutdown.ts';
 
 test.each([
-  { drainMs: 10_000, requestsUntilMs: 2_000, flushedMs: undefined, closedMs: 17_000 },
-  { drainMs: 10_000, requestsUntilMs: 12_000, flushedMs: 17_000, closedMs: 22_000 },
+  { drainMs: 10_000, requestsUntilMs: 1_000, flushedMs: undefined, closedMs: 17_000 },
+  { drainMs: 10_000, requestsUntilMs: 1_000, isOpen: true, flushedMs: 17_000, closedMs: 26_000 },
+  {
+    drainMs: 10_000,
+    requestsUntilMs: -1_000,
+    isOpen: true,
+    flushedMs: undefined,
+    closedMs: 17_000,
+  },
+  { drainMs: 10_000, requestsUntilMs: 6_000, flushedMs: 17_000, closedMs: 26_000 },
   { drainMs: 10_000, requestsUntilMs: 99_000, flushedMs: 17_000, closedMs: 26_000 },
   { drainMs: 30_000, requestsUntilMs: 99_000, flushedMs: undefined, closedMs: 37_000 },
 ])(
   'with a drain of $drainMs ms and requests for $requestsUntilMs ms, the store closes after $closedMs ms',
-  async ({ drainMs, requestsUntilMs, ...expected }) => {
+  async ({ drainMs, requestsUntilMs, isOpen = false, ...expected }) => {
     const [store, time] = [memoryStore(), memoryStore()];
     const { clock } = time.core;
     const signalAtMs = clock.monotonicMs();
@@ -27,8 +35,9 @@ test.each([
     await new Shutdown(store, clock, deadlines).stopWork(deadlines, {
       requestsEnded: async () => {},
       servesUntilMs() {
-        const lastRequestAtMs = Math.min(clock.monotonicMs(), signalAtMs + requestsUntilMs);
-        return servesUntilMs({ signalAtMs, lastRequestAtMs });
+        const nowMs = clock.monotonicMs();
+        const lastRequestAtMs = Math.min(nowMs, signalAtMs + requestsUntilMs);
+        return servesUntilMs({ signalAtMs, lastRequestAtMs, hasOpenRequest: isOpen, nowMs });
       },
     });
     await time.advance(60_000);

@@ -25,7 +25,7 @@ export interface RunningWork {
   drain?(): Promise<unknown>;
   /** Resolves when what the handlers have started, and the store does not track, has ended. */
   settled?(): Promise<unknown>;
-  /** Until when on the monotonic clock the store stays open past its deadline. It is asked again then. */
+  /** Until when on the monotonic clock the store stays open past its deadline. It is asked at that deadline. */
   servesUntilMs?(): number;
 }
 
@@ -125,11 +125,13 @@ export class Shutdown {
       await sleep(clock, atMs - clock.monotonicMs(), [this.#closed]);
       return !this.#closed.aborted && !tasks.ending.aborted;
     };
-    const isServing = (): boolean => servesUntilMs() > clock.monotonicMs();
     if (!(await isOpenAt(this.#closeAtMs))) return;
-    // Little time will be left for sealing the backup.
-    if (leavesCluster && isServing()) void this.#flush();
-    while (isServing()) if (!(await isOpenAt(servesUntilMs()))) return;
+    const servingEndMs = servesUntilMs();
+    if (servingEndMs > clock.monotonicMs()) {
+      // Little time will be left for sealing the backup.
+      if (leavesCluster) void this.#flush();
+      if (!(await isOpenAt(servingEndMs))) return;
+    }
     logger.warn(
       { waitedMs: Math.round(clock.monotonicMs() - startMs) },
       'closing the store although the application has not finished its shutdown: end the hook or request that it waits for, or raise `drainMs`',
