@@ -4,11 +4,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly } from '../../base/known-options.ts';
 import { after } from '../../ports/sleep.ts';
 import { checkNumber } from '../check-number.ts';
-import { isCalledBy } from '../runtime/async-stack.ts';
 import type { Core } from '../runtime/core.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
 import { traceLockWait } from '../tracing.ts';
-import { callContexts } from '../workflows/call-context.ts';
+import { ownersOfHandle, whenDropped } from './handle-owner.ts';
 import { lockLost, runLockTask, type SemaphoreOptions, semaphoreOptionNames } from './lock.ts';
 import { acquireAll, type HeldLocks, lockKeysOf } from './lock-set.ts';
 
@@ -47,11 +45,7 @@ async function hold(
   const holdMs = options.holdMs ?? Number.POSITIVE_INFINITY;
   checkNumber('holdMs', holdMs, { min: 1 });
   const keys = lockKeysOf(names);
-  if (isInWorkflowBody())
-    throw new QuorateError(
-      'invalid-config',
-      'a workflow may call acquire() only inside a step, because a suspended run would never release the handle: move it into run.step(), or use lock()',
-    );
+  const owners = ownersOfHandle(core);
   const stopped = new CancelController();
   const unlisten = whenFired([options.signal], (reason) => stopped.fire(reason));
   const subject = keys.join(', ');
@@ -63,16 +57,18 @@ async function hold(
   });
   const released = new CancelController();
   let expiry: QuorateError | undefined;
-  const cancelTimer = after(core.clock, holdMs, () => {
-    expiry = new QuorateError(
-      'lock-lost',
-      `${subject} was held for longer than holdMs (${holdMs} ms)`,
-    );
+  const expire = (why: string): void => {
+    expiry = new QuorateError('lock-lost', `${subject} was held ${why}`);
     stopped.fire(expiry);
     void release();
-  });
+  };
+  const cancelTimer = after(core.clock, holdMs, () =>
+    expire(`for longer than holdMs (${holdMs} ms)`),
+  );
+  const unwatch = whenDropped(owners, () => expire('by a queue handler that was suspended'));
   const release = async (): Promise<void> => {
     cancelTimer();
+    unwatch();
     unlisten();
     await locks.release();
     released.fire(undefined);
@@ -84,12 +80,4 @@ async function hold(
   const { lost: _, ...held } = locks;
   onHeld({ ...held, release, [Symbol.asyncDispose]: dispose });
   await new Promise((resolve) => released.subscribe(resolve));
-}
-
-/** Only steps and branches have an async context. The rest of a run is found on the stack. */
-function isInWorkflowBody(): boolean {
-  const context = callContexts.current;
-  if (context !== undefined) return context.step === undefined;
-  const mayBeInHandler = lockScopes.handlers > 0 || lockScopes.hasSuspended;
-  return mayBeInHandler && isCalledBy('handleWorkflowRun');
 }

@@ -393,6 +393,7 @@ export class ItemAttempt implements StepHost {
     this.#ending = ending;
     this.#stopped?.fire(undefined);
     lockScopes.handlers--;
+    this.work.ended('ended');
     this.#owner.handlerEnded(this);
   }
 

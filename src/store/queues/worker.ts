@@ -158,7 +158,7 @@ export class Worker implements AttemptOwner {
     this.#changed();
   }
 
-  /** Only a frame on the stack of a workflow's handler: `locks/handle.ts` looks for its name. */
+  /** Only a frame on the stack of a workflow's handler: `locks/handle-owner.ts` looks for its name. */
   async handleWorkflowRun(attempt: ItemAttempt, body: Uint8Array): Promise<void> {
     await attempt.handleQueueItem(body);
   }

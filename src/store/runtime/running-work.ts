@@ -1,6 +1,6 @@
 /**
- * Tells a machine's command which handler has called it. Tracking async context slows every promise down
- * before Node 24, so handlers are tracked only while a machine is open.
+ * Tells a machine's command, or `acquire()`, which handler has called it. Tracking async context slows every
+ * promise down before Node 24, so handlers are tracked only while a machine is open, and after an `acquire()`.
  */
 
 /** A machine, as the work that holds idempotency keys in it sees it. */
@@ -22,6 +22,7 @@ export interface WorkInit {
   readonly name?: string;
   /** The job that has called a `once`. */
   readonly job?: Work | undefined;
+  readonly isWorkflow?: boolean;
   isRunning(): boolean;
 }
 
@@ -33,6 +34,8 @@ export class Work {
   period: number | undefined;
   /** The machines that it has called with its id. They may have closed since, or belong to another store. */
   keepers: Set<KeyKeeper> | undefined;
+  /** Called, maybe repeatedly, once it has ended. A dropped handler awaits a durable call that never settles. */
+  endListeners: Set<(how: 'ended' | 'dropped') => void> | undefined;
 
   constructor(init: WorkInit) {
     this.init = init;
@@ -47,6 +50,10 @@ export class Work {
     const { id } = this.init;
     if (id === undefined || this.hasSucceeded) return false;
     return key.includes(id) || (stepId !== undefined && key.includes(stepId));
+  }
+
+  ended(how: 'ended' | 'dropped'): void {
+    if (this.endListeners !== undefined) for (const listener of this.endListeners) listener(how);
   }
 
   /** Call it once the store has recorded the success. */
@@ -71,6 +78,7 @@ class RunningWork {
   storage: WorkStorage | undefined;
   #openMachines = 0;
   #period = 0;
+  #tracksAlways = false;
 
   get current(): Work | undefined {
     return this.storage?.getStore();
@@ -78,7 +86,8 @@ class RunningWork {
 
   /** Calls a handler. */
   enter<Result>(work: Work, handle: () => Result): Result {
-    if (this.#openMachines === 0 || this.storage === undefined) return handle();
+    const isTracking = this.#openMachines > 0 || this.#tracksAlways;
+    if (!isTracking || this.storage === undefined) return handle();
     work.period = this.#period;
     return this.storage.run(work, handle);
   }
@@ -98,12 +107,20 @@ class RunningWork {
    * A job that began before a machine was opened, as when it opens its own, is known only by its id. If the
    * key contains several, any of those jobs may be the caller.
    */
-  findUntracked({ attempts }: StoreWork, key: string): Work[] {
+  findUntracked(store: StoreWork, key: string): Work[] {
+    return this.untracked(store).filter((work) => work.needs(key));
+  }
+
+  /** The running jobs that have no async context. */
+  untracked({ attempts }: StoreWork): Work[] {
     const found: Work[] = [];
     for (const ofWorker of attempts)
-      for (const { work } of ofWorker)
-        if (work.period !== this.#period && work.needs(key)) found.push(work);
+      for (const { work } of ofWorker) if (work.period !== this.#period) found.push(work);
     return found;
+  }
+
+  trackFromNow(): void {
+    this.#tracksAlways = true;
   }
 
   machineOpened(): void {
@@ -111,7 +128,7 @@ class RunningWork {
   }
 
   machineClosed(): void {
-    if (--this.#openMachines > 0) return;
+    if (--this.#openMachines > 0 || this.#tracksAlways) return;
     const { storage } = this;
     this.#period++;
     // Node 24 erases the context in which `disable()` is called, so give it one of its own.

@@ -81,6 +81,7 @@ export class RunState {
   /** Set once a call was interrupted: the item is then put back, with this delay, instead of suspended. */
   #releaseMs: number | undefined;
   #hasHandedOver = false;
+  #hasSettled = false;
   /** Whether other calls were open when the last one returned, as in a race. */
   #overlapped = false;
   #cancelIdle: Cancel | undefined;
@@ -203,6 +204,7 @@ export class RunState {
    * The loser of a native race does not delay a final failure.
    */
   settled(outcome: 'returned' | 'threw' | 'failed'): Promise<void> {
+    this.#hasSettled = true;
     if (outcome === 'returned') this.#abandon();
     if (outcome === 'failed') this.#dismissLosers(this.#parts.rules.losers());
     return new Promise((resolve) => {
@@ -307,6 +309,7 @@ export class RunState {
     for (const { locks } of open.enclosed)
       for (const lock of locks) lock.abandon(() => this.continued());
     open.enclosed.clear();
+    if (!this.#hasSettled) this.#host.work.ended('dropped');
     if (this.keptEpoch === undefined) callContexts.release(root);
     if (phase.name !== 'closing') return;
     this.#phase = { name: 'ended' };
