@@ -332,6 +332,24 @@ describe('the workers', () => {
     expect(t.logged()).toMatchObject([{ queue: 'q', err: { code: 'access-denied' } }]);
   });
 
+  it('find a schedule that was put in history that is compacted before they see it', async () => {
+    const t = setUp();
+    t.work();
+    await t.pass(10);
+    t.cluster.setConnected(t.store, false);
+    await t.open().queue.schedules.put('a', 1, { everyMs: 3_000, startAt: at(3_000) });
+    await t.other.put('k', '');
+    const { memory } = t.cluster;
+    memory.apply({ type: 'compact', revision: memory.machine.model.revision });
+    await t.pass(100);
+    t.cluster.setConnected(t.store, true);
+    await t.pass(7_000);
+    expect(t.seen).toEqual(idsAt(3, 6));
+    expect(t.logged()).toContainEqual(
+      expect.objectContaining({ err: expect.objectContaining({ code: 'compacted' }) }),
+    );
+  });
+
   it('read nothing while no schedule is due', async () => {
     const t = setUp();
     await t.schedules.put('a', 1, { everyMs: hour });
