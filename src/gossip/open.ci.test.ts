@@ -215,6 +215,29 @@ describe('encryption', () => {
     await open('a', { key, keyringPath, join: [at(b)] });
   });
 
+  test('a mistyped key that cannot join is not saved, so its correction works', async () => {
+    const key = createGossipKey();
+    const keyringPath = path.join(folder, 'keyring.json');
+    const options = { keyringPath, join: [at(await open('a', { key }))] };
+    await expect(open('b', { ...options, key: createGossipKey() })).rejects.toMatchObject({
+      code: 'gossip-join-failed',
+    });
+    await (await open('b', { ...options, key })).close();
+    expect(JSON.parse(await readFile(keyringPath, 'utf8'))).toEqual([key]);
+  });
+
+  test('warns if the keyring file lacks the configured key', async () => {
+    const keyringPath = path.join(folder, 'keyring.json');
+    const warnings: unknown[] = [];
+    const logger = { ...silentLogger, warn: (...args: unknown[]) => void warnings.push(args[1]) };
+    logger.child = () => logger;
+    const key = createGossipKey();
+    for (const name of ['a', 'b']) await (await open(name, { keyringPath, key, logger })).close();
+    expect(warnings).toEqual([]);
+    await open('c', { keyringPath, key: createGossipKey(), logger });
+    expect(warnings).toEqual([expect.stringContaining(keyringPath)]);
+  });
+
   test('rejects a missing keyring file or an empty key', async () => {
     const keyringPath = path.join(folder, 'missing', 'keyring.json');
     await expect(open('a', { keyringPath })).rejects.toMatchObject({

@@ -2,6 +2,7 @@
  * Starts an agent: reads its files, binds its sockets, creates the core and driver, and joins. A
  * failure closes everything opened so far.
  */
+import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { settled } from '../ports/settled.ts';
@@ -60,6 +61,8 @@ class Opening {
   #rpc: RpcServer | undefined;
   #snapshot: SnapshotWriter | undefined;
   #keyring: KeyringWriter | undefined;
+  /** The key for a new keyring file. It is saved after the join, since a wrong one would override its correction. */
+  #unsavedKey: Uint8Array | undefined;
   #left = false;
 
   constructor(host: GossipHost, config: GossipConfig, resolved: ResolvedConfig, log: LogTail) {
@@ -81,6 +84,7 @@ class Opening {
       this.#cancels.push(await joinAtStart(agent, join, context));
     }
     signal?.throwIfAborted();
+    if (this.#unsavedKey !== undefined) void this.#saveKeys([this.#unsavedKey]);
     if (retryJoin !== undefined) this.#keepJoining(agent, retryJoin);
     this.#rejoin(agent, snapshot);
     return agent;
@@ -125,7 +129,16 @@ class Opening {
         this.#log.write('error', 'the keyring file could not be written', { err: error });
       });
       const keys = await readKeyring(disk, name);
-      if (keys !== undefined) return keys;
+      if (keys !== undefined) {
+        const isKeyIgnored = key !== undefined && !keys.some((each) => equalBytes(each, key));
+        if (isKeyIgnored) {
+          this.#log.write(
+            'warn',
+            `the configured key is ignored, because the keyring file "${keyringPath}" has other keys: configure the current key, or delete the file to use this one`,
+          );
+        }
+        return keys;
+      }
       if (key === undefined) {
         throw new QuorateError(
           'invalid-config',
@@ -133,9 +146,14 @@ class Opening {
           { details: { path: keyringPath } },
         );
       }
-      void this.#keyring.write([key]);
+      this.#unsavedKey = key;
     }
     return key === undefined ? [] : [key];
+  }
+
+  async #saveKeys(keys: readonly Uint8Array[]): Promise<QuorateError | null> {
+    this.#unsavedKey = undefined;
+    return (await this.#keyring?.write(keys)) ?? null;
   }
 
   async #start(snapshot: Snapshot | undefined, keys: readonly Uint8Array[]): Promise<Agent> {
@@ -188,7 +206,7 @@ class Opening {
       random,
       streams,
       log: this.#log,
-      saveKeys: async (changed) => (await this.#keyring?.write(changed)) ?? null,
+      saveKeys: (changed) => this.#saveKeys(changed),
       stateChanged: () => this.#snapshot?.changed(),
       release: (left) => this.release(left),
     });
