@@ -22,7 +22,7 @@ export function inputDigest(resultKey: ByteString, input: unknown): number | und
 function digestOf(value: unknown, depth: number): number {
   if (typeof value !== 'object' || value === null) return entryHash(seeds.leaf, 0, value);
   if (depth > valueDepthMax) throw new RangeError('the input nests too deeply');
-  let sum = 0;
+  let sum = kindSeed(value);
   const add = (seed: number, place: unknown, part: unknown): void => {
     sum = addHash(sum, entryHash(seed, place, digestOf(part, depth + 1)));
   };
@@ -34,4 +34,11 @@ function digestOf(value: unknown, depth: number): number {
     for (const [name, item] of Object.entries(value))
       if (item !== undefined) add(seeds.object, name, item);
   return sum;
+}
+
+/** Tells empty containers apart. */
+function kindSeed(value: object): number {
+  if (Array.isArray(value)) return seeds.array;
+  if (value instanceof Map) return seeds.map;
+  return value instanceof Set ? seeds.set : seeds.object;
 }

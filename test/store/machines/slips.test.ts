@@ -65,6 +65,13 @@ describe('an idempotency key', () => {
     expect(await commands.echo('ada', options)).toBe('ada');
   });
 
+  it('tells empty containers apart', async () => {
+    const { commands } = await open(true);
+    await commands.echo({ items: [] }, options);
+    for (const items of [{}, new Map(), new Set()])
+      await rejects(commands.echo({ items }, options), 'invalid-input');
+  });
+
   it('recognizes reordered properties, and an input before or after its schema', async () => {
     const { commands } = await open(true);
     await commands.echo({ a: [1, 2], b: new Set('xy') }, options);
