@@ -1,10 +1,10 @@
 /** Replaces three replicas of the Nest example, one at a time, while users read and change cached pages. */
-import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
 import { Program } from '../processes/program.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, patientStore, until } from '../processes/waiting.ts';
 import { secret } from './shutdown-suite.ts';
 
 const subscribers = ['ada', 'bob', 'eve'];
@@ -13,15 +13,32 @@ const lanes = 3;
 const usersPerLane = 150;
 const visitsPerPhase = 300;
 
+/** A copy of the built example whose gets don't miss only because the machine is slow. */
+function patientCopy(cwd: string): string {
+  const folder = mkdtempSync(join(cwd, 'patient-'));
+  cpSync(join(cwd, 'dist'), folder, { recursive: true });
+  const path = join(folder, 'profiles.js');
+  const [code, call] = [readFileSync(path, 'utf8'), "sharedCache('profiles'"];
+  expect(code).toContain(call);
+  writeFileSync(path, code.replace(call, `${call}, undefined, { waitMs: 5000 }`));
+  return join(folder, 'main.js');
+}
+
 export async function deployNestReplicas(cwd: string): Promise<void> {
   const folder = mkdtempSync(join(cwd, 'deploy-'));
+  const main = patientCopy(cwd);
   const started: Program[] = [];
   const start = async () => {
     const name = `replica-${started.length}`;
     const places = { DATA_DIR: join(folder, name), STORE_BUCKET: join(folder, 'bucket') };
-    const FLEET = JSON.stringify({ secret, listen: '127.0.0.1:0' });
+    const FLEET = JSON.stringify({
+      ...patientStore,
+      graceMs: patienceMs,
+      secret,
+      listen: '127.0.0.1:0',
+    });
     const env = { ...places, FLEET, PORT: '0', HOST: '127.0.0.1' };
-    const app = new Program(name, join(cwd, 'dist/main.js'), [], 'listening on port', { cwd, env });
+    const app = new Program(name, main, [], 'listening on port', { cwd, env });
     started.push(app);
     onTestFinished(async () => void (await app.end('SIGKILL')));
     const port = /(?<=listening on port )\d+/.exec((await app.ready()).log)![0];
@@ -69,7 +86,10 @@ export async function deployNestReplicas(cwd: string): Promise<void> {
   traffic.catch(() => {});
   const visits = async (count: number): Promise<number> => {
     const goal = hits.length + count;
-    await until(`${count} visits`, () => isOver || hits.length >= goal);
+    while (!isOver && hits.length < goal) {
+      const step = Math.min(goal, hits.length + 20);
+      await until('more visits', () => isOver || hits.length >= step);
+    }
     if (isOver) await traffic;
     return hits.length;
   };

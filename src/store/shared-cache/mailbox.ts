@@ -14,7 +14,7 @@ import { deliveryUs } from '../runtime/delivery-budget.ts';
 const from = is.text;
 const stamp = is.count;
 const shapes = [
-  is.object({ from, type: is.oneOf(['ask', 'none']), stamp }),
+  is.object({ from, type: is.oneOf(['ask', 'none', 'inherited']), stamp }),
   is.object({ from, type: is.oneOf(['roll-call', 'bye']) }),
   is.object({ from, type: is.oneOf(['here']), startedAtMs: is.finite }),
   // A value's first message, and the rest of its bytes.

@@ -18,6 +18,8 @@ const partBytes = 2 ** 17;
 const unsentBytesMax = 2 ** 19;
 const routesMax = 10_000;
 const assemblyMsMax = 10_000;
+const confirmationMs = 500;
+const handOverRoundsMax = 5;
 
 /** How to reach a writer. A `silent` one has let a fetch time out, so nobody waits until it answers a probe. */
 type Route = { readonly process: string } | 'silent' | 'probing';
@@ -30,6 +32,7 @@ interface Fetch {
 
 interface Assembly {
   readonly entry: Entry;
+  readonly isInherited: boolean;
   filled: number;
   readonly cancel: Cancel;
 }
@@ -50,6 +53,7 @@ export class Peers {
   /** Resolves when the values so far have been passed to the link. */
   #turn: Promise<unknown> = Promise.resolve();
   #unsentBytes = 0;
+  #onInherited: ((stamp: number) => void) | undefined;
 
   constructor(core: Core, channel: ByteString, entries: Entries, waitMs: number) {
     this.#core = core;
@@ -85,17 +89,29 @@ export class Peers {
     return undefined;
   }
 
-  /** Gives the values that this process answers for to the newest other one, the most recently used first. */
+  /**
+   * Gives the values that this process answers for to the newest other one, the most recently used first.
+   * A closing process often moves the leader, which can lose messages, so it repeats what is not confirmed.
+   */
   async handOver(): Promise<void> {
     const stamps = this.#entries.stamps().filter((each) => this.#ownWriters.has(writerOf(each)));
-    const heir = stamps.length === 0 ? undefined : await this.#roster.findHeir();
-    if (heir !== undefined)
-      for (const stamp of stamps) {
+    const unconfirmed = new Set(stamps);
+    const confirmed = new CancelController();
+    const confirm = (stamp: number): void => {
+      if (unconfirmed.delete(stamp) && unconfirmed.size === 0) confirmed.fire(undefined);
+    };
+    this.#onInherited = confirm;
+    for (let rounds = 0; rounds < handOverRoundsMax && unconfirmed.size > 0; rounds++) {
+      const heir = await this.#roster.findHeir();
+      if (heir === undefined) break;
+      for (const stamp of unconfirmed) {
         const entry = await this.#liveEntry(this.#entries.peek(stamp));
-        if (entry !== undefined && !(await this.#give(heir, 'inheritance', entry))) return;
+        if (entry === undefined) confirm(stamp);
+        else if (!(await this.#give(heir, 'inheritance', entry))) break;
       }
-    if (heir === undefined && this.#roster.isAlone) return;
-    await this.mailbox.send(everyone, { type: 'bye' });
+      await waitForPeer(this.#core, confirmationMs, confirmed);
+    }
+    if (!this.#roster.isAlone) await this.mailbox.send(everyone, { type: 'bye' });
   }
 
   #ask(stamp: number, to: string): Promise<Entry | undefined> {
@@ -141,6 +157,8 @@ export class Peers {
         return this.#beginValue(message, bytes);
       case 'value':
         return this.#beginValue(message, bytes);
+      case 'inherited':
+        return this.#onInherited?.(message.stamp);
       case 'part':
         return this.#addPart(message, bytes);
       case 'bye':
@@ -169,7 +187,8 @@ export class Peers {
     const cancel = after(this.#core.clock, bytes.length < length ? assemblyMsMax : Infinity, () =>
       this.#endAssembly(from),
     );
-    this.#assemblies.set(from, { entry, filled: 0, cancel });
+    const isInherited = message.type === 'inheritance';
+    this.#assemblies.set(from, { entry, isInherited, filled: 0, cancel });
     this.#addPart({ from, stamp, at: 0 }, bytes);
   }
 
@@ -183,6 +202,7 @@ export class Peers {
     if (assembly.filled < entry.value.length) return;
     this.#endAssembly(from);
     this.#answered(from, stamp, entry);
+    if (assembly.isInherited) void this.mailbox.send(from, { type: 'inherited', stamp });
   }
 
   #endAssembly(process: string): void {
