@@ -43,8 +43,8 @@ export class Executor {
   readonly #early = new CallQueue();
   #isConnecting = false;
 
-  constructor({ client, sessions, pendingBytes }: ExecutorInit) {
-    const cluster = new ClusterMode(client);
+  /** @param cluster that of another executor, whose calls neither wait for this one's nor keep their order */
+  constructor({ client, sessions, pendingBytes }: ExecutorInit, cluster = new ClusterMode(client)) {
     const pending = new PendingCalls(client, pendingBytes);
     const reroute = (calls: readonly StoreCall[]): void => {
       for (const call of calls) this.#route(call);

@@ -1,10 +1,11 @@
 /**
- * Passes calls to the executor in order, a limited number at a time. So a flood of cache calls neither
- * delays the store's other calls by more than a batch, nor uses up their `pendingBytesMax`.
+ * Sends calls in order, a limited number at a time, in batches of their own. So a flood of cache calls
+ * neither delays the store's other calls, nor uses up their `pendingBytesMax`.
  */
 import type { Rule } from '../../primitives/view.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
+import { Executor } from '../runtime/executor.ts';
 import { callBytes } from '../runtime/pending-bytes.ts';
 
 const inFlightMax = 256;
@@ -15,14 +16,14 @@ const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
 const noBlobs: readonly Uint8Array[] = [];
 
 export class CallWindow {
-  readonly #core: Core;
+  readonly #executor: Executor;
   #free: number;
   /** A queue of two stacks: `#older` is reversed. */
   #newer: (() => void)[] = [];
   #older: (() => void)[] = [];
 
   constructor(core: Core) {
-    this.#core = core;
+    this.#executor = new Executor(core, core.executor.cluster);
     const affordable = Math.ceil(core.pendingBytes.max / allowanceParts / callBytes);
     this.#free = Math.min(inFlightMax, affordable);
   }
@@ -38,7 +39,7 @@ export class CallWindow {
   ): Promise<Reply<Result>> {
     return new Promise((resolve, reject) => {
       const send = (): void =>
-        this.#core.executor.send(rule, args, noTimeout, blobs, {
+        this.#executor.send(rule, args, noTimeout, blobs, {
           resolve: (reply) => resolve(this.#ended(reply)),
           reject: (error) => reject(this.#ended(error)),
         });

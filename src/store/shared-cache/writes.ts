@@ -14,6 +14,8 @@ import type { Layout } from './layout.ts';
 export const pendingWritesMax = 10_000;
 /** Each clear in a full store takes from the margin that lets queues finish their work. */
 const fullPauseMs = 100;
+/** Overlapping writes leave this far apart, because a request costs far more than a write. */
+const lingerMs = 4;
 const lastingFailures = ['access-denied', 'native-store-required', 'closing'] as const;
 const isLasting = (error: unknown): boolean => lastingFailures.some((code) => hasCode(error, code));
 const ignore = (): void => {};
@@ -40,6 +42,8 @@ export class Writes {
   #pending = 0;
   /** Resolves when the latest write has been sent. */
   #turn = Promise.resolve();
+  /** When the latest group of overlapping writes leaves, on the monotonic clock. */
+  #groupAtMs = Number.NEGATIVE_INFINITY;
   /** The reads of the sets so far. An invalidation waits for them, or such a set would survive it. */
   #reading = Promise.resolve();
   /** The invalidations so far. A set waits for them, or it would be invalid from the start. */
@@ -128,6 +132,7 @@ export class Writes {
   }
 
   async #run({ weight, prepare, send }: Write): Promise<void> {
+    if (this.#pending > 0) this.#linger();
     this.#pending += weight;
     const sent = this.#turn
       .then(this.#init.open)
@@ -143,6 +148,17 @@ export class Writes {
     } finally {
       this.#pending -= weight;
     }
+  }
+
+  /** Makes this write and those that follow it wait for the next group. */
+  #linger(): void {
+    const { clock, client } = this.#init.core;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#groupAtMs || client.backend.hasManualClock) return;
+    const leftMs = Math.max(0, this.#groupAtMs + lingerMs - nowMs);
+    const due = leftMs === 0 ? endOfTurn(clock) : client.rest(leftMs);
+    this.#groupAtMs = nowMs + leftMs;
+    this.#turn = both(this.#turn, due);
   }
 
   /** Rejects in a later turn, so that a caller that retries at once cannot starve the event loop. */

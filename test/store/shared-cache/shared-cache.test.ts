@@ -5,6 +5,7 @@ import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { deleteRange } from '../../../src/primitives/keys.ts';
 import { linkOf } from '../../../src/store/channels/link.ts';
+import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
 import { pendingWritesMax } from '../../../src/store/shared-cache/writes.ts';
 import {
   bytes,
@@ -274,6 +275,27 @@ describe('limits', () => {
 });
 
 describe('failures', () => {
+  it("a write that gets no reply holds up none of a queue's calls", async () => {
+    const { here, queue, inject, pass, within } = caches();
+    await Promise.all([here.set('a', '1'), queue.push(1)]);
+    inject('counter-set', () => new Promise(() => {}));
+    void Promise.allSettled(numbers(100).map((key) => here.set(`${key}`, '')));
+    await pass(20);
+    await within(20, queue.push(2));
+  });
+
+  it('a closing process repeats the values that its heir did not get', async () => {
+    const { here, there, store, within } = caches();
+    await Promise.all([there.get('a'), ...[...'abc'].map((key) => here.set(key, key))]);
+    const { mailbox } = openCache(store.core, 'c', {} as never).peers;
+    const send = mailbox.send.bind(mailbox);
+    let lossesLeft = 2;
+    mailbox.send = async (...args) =>
+      (args[1].type === 'inheritance' && lossesLeft-- > 0) || send(...args);
+    await within(5_000, store.close());
+    expect(await Promise.all([...'abc'].map((key) => there.get(key)))).toEqual([...'abc']);
+  });
+
   it('in an outage, a get misses after waitMs, and a delete that timed out applies afterwards', async () => {
     const { here, there, store, cluster, within, pass } = caches({ waitMs: 40 });
     await here.set('a', '1');
