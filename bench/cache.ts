@@ -6,7 +6,7 @@
  * `100 KB get` and `jobs`. Needs `redis-server`.
  */
 import type { WorkerCommand, Workload } from './cache/worker.ts';
-import { durationMs, only } from './store/flags.ts';
+import { flags, only } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
 import { profiles } from './store/processes.ts';
 import {
@@ -28,6 +28,9 @@ const sizes: (Workload & { label: string; target: number })[] = [
   { label: '256 bytes', bytes: 256, keys: 1_000, lanes: 32, target: 0.4 },
   { label: '100 KB', bytes: 100_000, keys: 100, lanes: 8, target: 2 },
 ];
+/** Shorter than in other benchmarks, so that a run takes under two minutes. A p99 needs longer rounds. */
+const callRoundMs = Number(flags.ms ?? 600);
+const jobRoundMs = Number(flags.ms ?? 3_000);
 const setsPerSecond = 3_000;
 const slowdownMax = 2;
 
@@ -37,7 +40,7 @@ async function printCalls(systems: Systems): Promise<void> {
     for (const call of ['get', 'set'] as const) {
       const row = `${label} ${call}`;
       if (!only.test(row)) continue;
-      const order = { ...workload, do: call, durationMs };
+      const order = { ...workload, do: call, durationMs: callRoundMs };
       const firstGets: string[] = [];
       for (const system of systems) {
         if (call === 'get') {
@@ -59,24 +62,30 @@ async function printCalls(systems: Systems): Promise<void> {
 }
 
 async function printJobs([own]: Systems): Promise<void> {
-  const measure = (rate: number) =>
-    measureRound(own!, { do: 'jobs', setsPerSecond: rate / 3, durationMs });
+  const measure = async (rate: number) => ({
+    result: await measureRound(own!, {
+      do: 'jobs',
+      setsPerSecond: rate / 3,
+      durationMs: jobRoundMs,
+    }),
+    start: await measureRound(own!, { do: 'job starts' }),
+  });
   await measure(setsPerSecond);
-  const [alone, beside] = await inTurns([0, setsPerSecond], measure);
-  console.log(
-    `\n| A job, push to start | Alone | Beside ${whole(setsPerSecond)} sets a second | Ratio |`,
-  );
+  const both = await inTurns([0, setsPerSecond], measure);
+  console.log(`\n| A job | Alone | Beside ${whole(setsPerSecond)} sets a second | Ratio |`);
   console.log('|---|--:|--:|--:|');
-  for (const figure of ['medianMs', 'p99Ms'] as const) {
-    const times = [alone!, beside!].map((each) => medianOf(each, figure));
-    const ratio = times[1]! / times[0]!;
-    const verdict = figure === 'p99Ms' && ratio > slowdownMax ? `, above ${slowdownMax}` : '';
-    printRow([
-      figure.slice(0, -2),
-      ...times.map((ms) => `${ms.toFixed(1)} ms`),
-      ratio.toFixed(2) + verdict,
-    ]);
-  }
+  for (const end of ['start', 'result'] as const)
+    for (const figure of ['medianMs', 'p99Ms'] as const) {
+      const times = both.map((rounds) => median(rounds.map((round) => round[end][figure])));
+      const ratio = times[1]! / times[0]!;
+      const isJudged = end === 'result' && figure === 'p99Ms';
+      const verdict = isJudged && ratio > slowdownMax ? `, above ${slowdownMax}` : '';
+      printRow([
+        `push to ${end}, ${figure.slice(0, -2)}`,
+        ...times.map((ms) => `${ms.toFixed(1)} ms`),
+        ratio.toFixed(2) + verdict,
+      ]);
+    }
 }
 
 installLibraries();

@@ -12,6 +12,7 @@ export interface Workload {
 
 export type WorkerCommand =
   | { readonly do: 'open' }
+  | { readonly do: 'job starts' }
   | ({ readonly do: 'fill' | 'set' | 'get' | 'first get'; readonly durationMs: number } & Workload)
   | { readonly do: 'jobs'; readonly setsPerSecond: number; readonly durationMs: number };
 
@@ -27,7 +28,8 @@ const missShareMax = 0.03;
 const nothing: Measured = { count: 0, elapsedMs: 0 };
 let store: Store;
 let cache: Cache;
-const jobLatenciesMs: number[] = [];
+/** Of the latest round of jobs. */
+let startLatenciesMs: number[] = [];
 /** Comparable between processes. */
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
@@ -45,7 +47,7 @@ async function open(): Promise<Cache> {
   store = await connectQuorate();
   void store
     .queue('jobs', json<number>())
-    .work((pushedAtMs) => void jobLatenciesMs.push(nowMs() - pushedAtMs), { concurrency: 8 });
+    .work((pushedAtMs) => nowMs() - pushedAtMs, { concurrency: 8 });
   const shared = store.sharedCache('bench', text, { bytesMax: 2 ** 26 });
   return { get: (key) => shared.get(key), set: (key, value) => shared.set(key, value, { ttlMs }) };
 }
@@ -87,24 +89,28 @@ async function paced(perSecond: number, durationMs: number, call: (count: number
   await Promise.all(calls);
 }
 
-/** The latency from a job's push to the start of its handler, in any process. */
+/** The latency from a job's push to its result. The result is the latency to its start, in any process. */
 async function jobs(setsPerSecond: number, durationMs: number): Promise<Measured> {
   const queue = store.queue('jobs', json<number>());
   const value = randomText(256);
+  const latenciesMs: number[] = [];
+  const job = async (): Promise<void> => {
+    const pushedAtMs = nowMs();
+    const id = await queue.push(pushedAtMs);
+    startLatenciesMs.push(Number(await queue.result(id)));
+    latenciesMs.push(nowMs() - pushedAtMs);
+  };
+  startLatenciesMs = [];
   await Promise.all([
     paced(setsPerSecond, durationMs, (count) => cache.set(`beside/${at}/${count % 1_000}`, value)),
-    paced(jobsPerSecond, durationMs, () => queue.push(nowMs())),
+    paced(jobsPerSecond, durationMs, job),
   ]);
-  for (let left = 1; left > 0; await sleep(20)) {
-    const { waiting, running } = await queue.counts();
-    left = waiting + running;
-  }
-  const latenciesMs = jobLatenciesMs.splice(0);
   return { count: latenciesMs.length, elapsedMs: durationMs, latenciesMs };
 }
 
 serve<WorkerCommand>(async (order) => {
   if (order.do === 'jobs') return jobs(order.setsPerSecond, order.durationMs);
+  if (order.do === 'job starts') return { count: 1, elapsedMs: 1, latenciesMs: startLatenciesMs };
   if (order.do !== 'open') return measure(order);
   cache = await open();
   return nothing;
