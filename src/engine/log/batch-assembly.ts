@@ -198,7 +198,10 @@ export class BatchAssembly {
     if (fresh) encoder.checkpoint(groups.values());
     // If the relocated entries do not fit after all, a later batch takes them.
     if (segments.fits(bytes + (fresh ? groups.size * recordBytesMax : 0))) {
-      for (const { group, entries } of moves.groups) encoder.moved(group, entries);
+      for (const { group, entries } of moves.groups) {
+        host.beginMove(group);
+        encoder.moved(group, entries);
+      }
     }
     const ticket = this.#encodeParts(taken);
     this.#encodeMarks();

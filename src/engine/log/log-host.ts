@@ -27,6 +27,14 @@ export class LogHost implements GroupHost {
     return this.#readBack.find(group, from);
   }
 
+  beginMove(group: GroupLog): void {
+    this.#readBack.beginMove(group);
+  }
+
+  endMoves(): void {
+    this.#readBack.endMoves();
+  }
+
   changed(group: GroupLog): void {
     this.rebased.add(group);
   }

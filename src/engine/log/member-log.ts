@@ -413,6 +413,7 @@ export class MemberLog {
       this.#counts.bytes += batch.bytes;
       if (batch.ticket !== undefined) this.durableTicket = batch.ticket;
       this.#host.cache.trim(this.durableTicket);
+      this.#host.endMoves();
       this.#segments.retire(batch.oldestSegment);
       this.#started(null);
       if (!this.awaitsFlush || this.#closing !== undefined) this.#advance();

@@ -4,10 +4,10 @@ import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { entriesOf, opened, small } from '../../../test/engine/log-harness.ts';
 
 /** Group 1 has `count` uncached entries, each followed by `gapBytes` of group 2. */
-function scattered(count: number, gapBytes: number) {
+function scattered(count: number, gapBytes: number, readBackBytesMax = 2 ** 24) {
   const model = new DiskModel();
   const sizes = { segmentBytes: 2 ** 20, firstSegmentBytes: 2 ** 20, batchBytesMax: 2 ** 18 };
-  const caches = { cacheBytesMax: 0, readBackBytesMax: 2 ** 24 };
+  const caches = { cacheBytesMax: 0, readBackBytesMax };
   const { log, disk } = opened(model, { ...small, ...sizes, ...caches, reserveBytes: 0 });
   const [idle, busy] = [log.openGroup(1), log.openGroup(2)];
   const settle = (): void => {
@@ -50,7 +50,7 @@ function scattered(count: number, gapBytes: number) {
     reads.heldAt = nth;
     return held;
   };
-  return { idle, add, isMoved, fillUntil, read, reads, hold };
+  return { log, disk, settle, idle, busy, add, isMoved, fillUntil, read, reads, hold };
 }
 
 it('survives a read that completes after its entries were relocated', () => {
@@ -60,6 +60,26 @@ it('survives a read that completes after its entries were relocated', () => {
   t.fillUntil(t.isMoved);
   held[0]!();
   expect([t.read(2), t.read(3)].flat()).toEqual(entriesOf(1, 2, 3, 1, 20));
+});
+
+it('reads no entry from its new place before that is written', () => {
+  const t = scattered(12, 70_000, 0);
+  const held: (() => void)[] = [];
+  const run = t.disk.run.bind(t.disk);
+  t.disk.run = (task, then) => {
+    const isMove = t.isMoved() && held.length === 0 && task.type === 'write';
+    if (!isMove) return run(task, then);
+    held.push(() => run(task, then));
+    // The held batch has its latest entry too.
+    t.busy.compactTo = () => {};
+  };
+  t.fillUntil(t.isMoved);
+  t.log.takeFetched();
+  expect([t.read(2), t.log.fault]).toEqual([undefined, undefined]);
+  held[0]!();
+  t.settle();
+  expect(t.log.takeFetched()).toEqual([1]);
+  expect(t.read(2)).toEqual(entriesOf(1, 2, 2, 1, 20));
 });
 
 it('reads each scattered entry once', () => {

@@ -53,6 +53,8 @@ export class ReadBack {
   readonly #reading = new Map<string, Stretch>();
   /** Groups whose read was rejected because too many were in flight. */
   readonly #rejected = new Set<GroupLog>();
+  /** The groups that the batch in flight relocates, and whether a read waits for that. */
+  readonly #moving = new Map<GroupLog, boolean>();
   /**
    * Groups whose requested entries have been read. The caller that notifies them clears the set.
    */
@@ -83,6 +85,18 @@ export class ReadBack {
     return window!.entries;
   }
 
+  /** The group's entries have new places, which hold nothing until {@link ReadBack.endMoves}. */
+  beginMove(group: GroupLog): void {
+    this.#moving.set(group, false);
+  }
+
+  /** Call it when a batch has been written. */
+  endMoves(): void {
+    if (this.#moving.size === 0) return;
+    for (const [group, isAwaited] of this.#moving) if (isAwaited) this.fetched.add(group);
+    this.#moving.clear();
+  }
+
   /** Drops the window that ends just before `from`, which a sequential reader has finished with. */
   #dropUsed(group: GroupLog, from: number): void {
     this.#windows = this.#windows.filter(({ group: owner, entries, bytes }) => {
@@ -93,6 +107,7 @@ export class ReadBack {
   }
 
   #read(group: GroupLog, from: number): void {
+    if (this.#moving.has(group)) return void this.#moving.set(group, true);
     const key = `${group.id}/${from}`;
     if (this.#reading.has(key)) return;
     if (this.#reading.size >= readsMax) {
