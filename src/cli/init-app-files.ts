@@ -191,7 +191,7 @@ ${environment(app)}
             failureThreshold: 5
           lifecycle:
             # Lets the Service stop sending requests before SIGTERM. It counts toward the grace period.
-            # It must be longer if a cloud load balancer sends straight to pods, as with AWS's IP targets or GKE's NEGs:
+            # It must be longer if a cloud load balancer sends straight to pods, as with an ALB's IP targets or GKE's NEGs:
             # cover the time that it takes to drop one, often 30 to 60 s, and add as much to terminationGracePeriodSeconds.
             preStop: { sleep: { seconds: 5 } }`;
 }
