@@ -209,6 +209,7 @@ export class ClusterService implements KvCluster {
         (waiting) => this.#member.removeMember(info.id, { ...waiting, force }),
         options,
       );
+    if (this.#isServer) await this.#endSpaceAlarm(id, options);
     if (this.#machine.cluster.row(id) !== undefined) {
       await this.#change({ type: 'remove', id }, options).catch((error: unknown) => {
         // An embedded store's leader also deletes the rows of removed members.
@@ -217,6 +218,15 @@ export class ClusterService implements KvCluster {
       });
     }
     return this.#members();
+  }
+
+  /** Only its own member clears an alarm. If space is still short, another raises it again. */
+  async #endSpaceAlarm(memberId: bigint, options: CallOptions): Promise<void> {
+    const raised = this.#machine.model.alarms.find(
+      (each) => each.memberId === memberId && each.alarm === 'no-space',
+    );
+    if (raised === undefined) return;
+    await this.#logins.propose({ type: 'alarm', action: 'deactivate', ...raised }, options);
   }
 
   async memberUpdate(

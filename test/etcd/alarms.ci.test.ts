@@ -1,6 +1,7 @@
 /** Alarms on a server with a small quota. Automatic alarms clear themselves; manual ones do not. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { deleteRequest, type Kv, putRequest, rangeRequest } from '../../src/server.ts';
+import { kvCluster } from '../kv/kv-cluster.ts';
 import { until } from '../processes/waiting.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
 
@@ -40,6 +41,23 @@ test('rejects puts once the storage quota is exceeded, until space is freed', as
   await kv.compact({ type: 'compact', revision: last, physical: true });
   await until('the alarm to end', async () => (await kv.alarm(all)).length === 0);
   await kv.put(putRequest('full', 'again'));
+});
+
+test('removing a member ends its NOSPACE alarm, which nobody else would clear', async () => {
+  const cluster = await kvCluster(3, { quotaBytes: 2 ** 20, strictReconfiguration: false });
+  onTestFinished(() => cluster.close());
+  const leader = cluster.leader();
+  const full = cluster.kvs.find((each) => each !== leader)!;
+  const put = (at: Kv) => at.put(putRequest('full', 'v'.repeat(100_000)));
+  const fill = async (at: Kv): Promise<void> => {
+    for (;;) await put(at);
+  };
+  await expect(fill(full)).rejects.toMatchObject({ code: 'no-space' });
+  await leader.memberRemove(full.memberId);
+  expect(await leader.alarm(all)).toEqual([]);
+  // The quota still holds.
+  await expect(fill(leader)).rejects.toMatchObject({ code: 'no-space' });
+  expect(await leader.alarm(all)).toEqual([{ memberId: leader.memberId, alarm: 'no-space' }]);
 });
 
 test('a manual alarm, with or without a member id, stays until it is disarmed', async () => {
