@@ -330,9 +330,12 @@ function tlsServer(options: ListenOptions, events: SocketEvents): Server {
     const remote = remoteOf(socket);
     socket.destroy();
     const slow = systemCode(error) === 'ERR_TLS_HANDSHAKE_TIMEOUT';
+    // Node reports a certificate that fails verification as a plain disconnect.
+    const { authorizationError: fault } = socket;
+    const cause = fault ? new Error(`the client certificate is rejected (${fault})`) : error;
     const refused = slow
       ? new QuorateError('handshake-timeout', 'the TLS handshake timed out', { cause: error })
-      : tlsError(error, 'accepting');
+      : tlsError(cause, 'accepting');
     events.refused?.(refused, remote);
   });
   return server;

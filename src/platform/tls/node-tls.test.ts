@@ -27,7 +27,7 @@ describe('TLS on Node', () => {
   const streams = new NodeStreams();
   let listener: Listener;
   let accepted: Heard[];
-  let refused: string[];
+  let refused: QuorateError[];
   let heard: Heard[];
   beforeEach(() => {
     accepted = [];
@@ -56,7 +56,7 @@ describe('TLS on Node', () => {
         accepted.push(from);
         from.stream.write([bytes('welcome')]);
       },
-      refused: (error: QuorateError) => refused.push(error.code),
+      refused: (error: QuorateError) => refused.push(error),
     };
     listener = await ask<Listener>(world, (answer) => streams.listen(options, events, answer));
   }
@@ -79,7 +79,8 @@ describe('TLS on Node', () => {
     // the server, the listener may see the error first.
     await world.until(() => {
       if (own?.text === 'welcome') outcomes.push('welcome');
-      if (own !== undefined && refused.length > before) outcomes.push(`refused: ${refused.at(-1)}`);
+      if (own !== undefined && refused.length > before)
+        outcomes.push(`refused: ${refused.at(-1)!.code}`);
       return outcomes.length > 0;
     });
     return outcomes[0]!;
@@ -125,6 +126,7 @@ describe('TLS on Node', () => {
       const credentials = { ...identity('server'), revocationLists: [pem('revoked-list')] };
       await listen({ credentials });
       expect(await attempt({ credentials: identity(name) })).toBe('refused: tls-failed');
+      expect(refused[0]!.message).toMatch(/certificate is rejected \((CERT|UNABLE|SELF)_/);
       expect(await attempt({ credentials: identity('client') })).toBe('welcome');
       expect(accepted.length).toBe(1);
     },
@@ -232,7 +234,7 @@ describe('TLS on Node', () => {
       closed = true;
     });
     await world.until(() => closed);
-    expect(refused).toEqual(['handshake-timeout']);
+    expect(refused).toMatchObject([{ code: 'handshake-timeout' }]);
   });
 
   test.each([false, true])(
@@ -261,7 +263,7 @@ describe('TLS on Node', () => {
     socket.write('GET / HTTP/1.1\r\n\r\n');
     await world.until(() => refused.length === 1);
     socket.destroy();
-    expect(refused).toEqual(['tls-failed']);
+    expect(refused).toMatchObject([{ code: 'tls-failed' }]);
   });
 
   test('invalid credentials fail before anything is sent', async () => {
