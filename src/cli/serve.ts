@@ -65,8 +65,13 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
 /** Prints the error and returns the exit code. */
 function reportExit(error: QuorateError): number {
   console.error(`${error.message} (${error.code})`);
+  if (error.code !== 'removed-member') return 1;
+  console.error(
+    'To rejoin after `etcdctl member add`, start with an empty data directory and ' +
+      '--initial-cluster-state existing, or ETCD_INITIAL_CLUSTER_STATE=existing.',
+  );
   // A removed member exits with 0, because restarting it would be pointless.
-  return error.code === 'removed-member' ? 0 : 1;
+  return 0;
 }
 
 /** Notifies the service manager. A failure is reported, but does not stop the server. */

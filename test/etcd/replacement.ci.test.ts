@@ -63,6 +63,7 @@ test('a server can join only after its peer address has been added, and exits wi
     // A removed member exits with 0, so that a supervisor does not restart it.
     expect([await stranger.stop(), await again.stop()]).toEqual([0, 0]);
     expect(again.log).toMatch(/member \d+ was removed from the cluster/);
+    expect(again.log).toContain('an empty data directory and --initial-cluster-state existing');
   } finally {
     await again.stop();
   }
