@@ -13,15 +13,7 @@ import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';
 import { Broadcasts } from './broadcasts.ts';
-import {
-  compareEntries,
-  type Entry,
-  type EntryKey,
-  encodeEntry,
-  hashBytes,
-  idOf,
-  writerOf,
-} from './entry.ts';
+import { compareEntries, type Entry, type EntryKey, encodeEntry, idOf, writerOf } from './entry.ts';
 import {
   decodeMessage,
   encodeMessage,
@@ -34,7 +26,13 @@ import {
 } from './message.ts';
 import { RepeatedRequests } from './repeated-requests.ts';
 import { compareStamps, HybridClock } from './stamp.ts';
-import { bucketCount, type Clocks, type StoreLimits, ValueTable } from './value-table.ts';
+import {
+  bucketCount,
+  type Clocks,
+  type StoreLimits,
+  summaryOf,
+  ValueTable,
+} from './value-table.ts';
 
 /** Receiving more entries than this at once counts as catching up, so they are not re-gossiped. */
 const newsMax = 64;
@@ -199,7 +197,7 @@ export class ValuesReplica {
     if (chosen === undefined) return [];
     this.#round++;
     this.#syncedRounds.delete(this.#round - openRoundsMax);
-    const hash = hashOf(this.table.bucketHashes());
+    const hash = summaryOf(this.table.bucketHashes());
     return [this.#to(chosen, { type: 'summary', round: this.#round, hash })];
   }
 
@@ -222,7 +220,7 @@ export class ValuesReplica {
         const hashes = this.table.bucketHashes();
         const { round } = message;
         const report = this.#report(round);
-        if (hashOf(hashes) === message.hash)
+        if (summaryOf(hashes) === message.hash)
           return [this.#to(from, { type: 'same', round, report })];
         return [this.#to(from, { type: 'buckets', round, hashes, report })];
       }
@@ -391,15 +389,4 @@ export class ValuesReplica {
     }
     return chosen;
   }
-}
-
-/** Combines all bucket hashes into one 53-bit number. */
-function hashOf(buckets: Uint32Array): number {
-  const bytes = new Uint8Array(buckets.length * 4);
-  const view = new DataView(bytes.buffer);
-  buckets.forEach((half, index) => {
-    view.setUint32(index * 4, half);
-  });
-  const { high, low } = hashBytes(bytes);
-  return (high & 0x1fffff) * 2 ** 32 + low;
 }

@@ -243,3 +243,14 @@ function toggle(hashes: Uint32Array, stored: Stored): void {
   hashes[at] = hashes[at]! ^ stored.high;
   hashes[at + 1] = hashes[at + 1]! ^ stored.low;
 }
+
+/** Combines all bucket hashes into one 53-bit number. */
+export function summaryOf(buckets: Uint32Array): number {
+  const bytes = new Uint8Array(buckets.length * 4);
+  const view = new DataView(bytes.buffer);
+  buckets.forEach((half, index) => {
+    view.setUint32(index * 4, half);
+  });
+  const { high, low } = hashBytes(bytes);
+  return (high & 0x1fffff) * 2 ** 32 + low;
+}
