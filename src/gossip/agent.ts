@@ -4,6 +4,7 @@
  */
 
 import { assert } from '../base/assert.ts';
+import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
@@ -264,6 +265,7 @@ export class Agent implements Gossip {
   }
 
   async changeKeys(operation: KeyOperation): Promise<KeysOutcome> {
+    if (operation.kind === 'use') await this.#installWhereMissing(operation.key);
     const outcome = await this.#requests.ask((request) => ({ type: 'keys', request, operation }));
     assert(outcome.type === 'keys', 'unexpected result type for a keyring operation');
     return outcome;
@@ -362,6 +364,13 @@ export class Agent implements Gossip {
       address: formatAddress(each.address),
     }));
     return { joined: outcome.joined, failures: [...failures, ...later] };
+  }
+
+  /** A member that started after the key was installed would be cut off once the others use it. */
+  async #installWhereMissing(key: Uint8Array): Promise<void> {
+    const { keys, responses } = await this.changeKeys({ kind: 'list' });
+    const holders = keys.get(base64Of(key)) ?? 0;
+    if (holders > 0 && holders < responses) await this.changeKeys({ kind: 'install', key });
   }
 
   async #leaveCluster(): Promise<void> {

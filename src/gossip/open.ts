@@ -4,10 +4,11 @@
  */
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { settled } from '../ports/settled.ts';
 import type { Address } from '../ports/streams.ts';
-import type { Address as CoreAddress } from '../swim/api.ts';
+import type { Address as CoreAddress, Member } from '../swim/api.ts';
 import { GossipCore } from '../swim/gossip-core.ts';
 import { formatAddress } from './address.ts';
 import { Agent } from './agent.ts';
@@ -47,6 +48,16 @@ export async function openGossipOn(host: GossipHost, config: GossipConfig): Prom
     await opening.abandon();
     throw error;
   }
+}
+
+/** Adds the file and a remedy to an error about its content. */
+function naming(path: string, remedy: string): (error: unknown) => never {
+  return (cause) => {
+    const isDamaged = hasCode(cause, 'gossip-snapshot-damaged') || hasCode(cause, 'invalid-config');
+    if (!isDamaged) throw cause;
+    const message = `cannot use "${path}": ${cause.message}. ${remedy}`;
+    throw new QuorateError(cause.code, message, { cause, details: { path } });
+  };
 }
 
 /** Owns an agent's components during startup and shutdown. */
@@ -111,7 +122,9 @@ class Opening {
     if (snapshotPath === undefined) return undefined;
     const { disk, name } = this.#host.place(snapshotPath);
     await settled((done) => disk.makeDirectory('', done));
-    const snapshot = await readSnapshot(disk, name);
+    const snapshot = await readSnapshot(disk, name).catch(
+      naming(snapshotPath, 'Delete it to start without the remembered members'),
+    );
     if (snapshot === undefined || snapshot.name === this.#resolved.name) return snapshot;
     this.#log.write('warn', 'ignoring a gossip snapshot that belongs to another member', {
       member: snapshot.name,
@@ -128,7 +141,9 @@ class Opening {
       this.#keyring = new KeyringWriter(disk, name, (error) => {
         this.#log.write('error', 'the keyring file could not be written', { err: error });
       });
-      const keys = await readKeyring(disk, name);
+      const keys = await readKeyring(disk, name).catch(
+        naming(keyringPath, 'Repair it, or delete it and configure the current key'),
+      );
       if (keys !== undefined) {
         const isKeyIgnored = key !== undefined && !keys.some((each) => equalBytes(each, key));
         if (isKeyIgnored) {
@@ -246,10 +261,14 @@ class Opening {
       clock: this.#host.clock,
       path,
       current: () => {
-        const others = core
-          .members()
-          .filter((member) => member.name !== name && member.status === 'alive')
-          .map((member) => ({ name: member.name, address: member.address }));
+        const othersThatAre = (status: Member['status']) =>
+          core
+            .members()
+            .filter((member) => member.name !== name && member.status === status)
+            .map((member) => ({ name: member.name, address: member.address }));
+        const alive = othersThatAre('alive');
+        // A member that is cut off, or the last to crash, must still know where to look.
+        const others = alive.length > 0 ? alive : othersThatAre('failed');
         met ||= others.length > 0;
         return {
           name,

@@ -31,7 +31,7 @@ export interface Snapshot {
   readonly name: string;
   readonly incarnation: number;
   readonly lamportTimes: LamportTimes;
-  /** The other members that were alive. */
+  /** The other members that were alive or, if none was, those that had failed. */
   readonly members: readonly { readonly name: string; readonly address: Address }[];
   /** Whether the member left gracefully, in which case it does not rejoin automatically. */
   readonly left: boolean;

@@ -117,6 +117,48 @@ test('a member gets the events that it missed during a partition', async () => {
   expect(names).toHaveLength(20);
 });
 
+test.each([['a'], ['c']])(
+  'a member that starts between `install` and `use` on %s is not cut off',
+  async (operator) => {
+    const sim = new SimulatedAgents();
+    const config = { key: key(1) };
+    const a = await sim.start('a', [], config);
+    await sim.start('b', ['a'], config);
+    await sim.settle(a.keys.install(key(2)));
+    await sim.pass(10_000);
+    const c = await sim.start('c', ['a'], config);
+    await sim.pass(2_000);
+    const { keys } = operator === 'a' ? a : c;
+    expect(await sim.settle(keys.use(key(2)))).toMatchObject({ responses: 3, errors: 0 });
+    expect(await sim.settle(keys.remove(key(1)))).toMatchObject({ responses: 3, errors: 0 });
+    // A key that nobody has is a mistake.
+    expect(await sim.settle(keys.use(key(3)))).toMatchObject({ responses: 3, errors: 3 });
+  },
+);
+
+test('members that lost each other and then crashed reunite from their snapshots', async () => {
+  const sim = new SimulatedAgents();
+  const config = { snapshotPath: 'snapshot' };
+  await sim.start('a', [], config);
+  await sim.start('b', ['a'], config);
+  sim.world.network.partition(['a'], ['b']);
+  await sim.pass(60_000);
+  for (const name of ['a', 'b']) sim.crash(name);
+  sim.world.network.heal();
+  const b = await sim.start('b', [], config);
+  await sim.pass(1_000);
+  await sim.start('a', [], config);
+  await sim.pass(2_000);
+  expect(b.members.alive()).toHaveLength(2);
+});
+
+test.each(['snapshotPath', 'keyringPath'])('a damaged %s is named, with a remedy', async (path) => {
+  const sim = new SimulatedAgents();
+  const { disk } = sim.world.node('a').ports;
+  await sim.settle(new Promise((done) => disk.writeAtomically('file', Uint8Array.of(1), done)));
+  await expect(sim.start('a', [], { [path]: 'file' })).rejects.toThrow(/"file".*delete it/i);
+});
+
 test('a key operation reports a keyring that was not saved, and can be repeated', async () => {
   const sim = new SimulatedAgents();
   const config = { key: key(1), keyringPath: 'keys' };
