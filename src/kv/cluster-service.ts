@@ -209,15 +209,21 @@ export class ClusterService implements KvCluster {
         (waiting) => this.#member.removeMember(info.id, { ...waiting, force }),
         options,
       );
-    if (this.#isServer) await this.#endSpaceAlarm(id, options);
-    if (this.#machine.cluster.row(id) !== undefined) {
-      await this.#change({ type: 'remove', id }, options).catch((error: unknown) => {
-        // An embedded store's leader also deletes the rows of removed members.
-        const wasDeleted = info !== undefined && hasCode(error, 'member-not-found');
-        if (!wasDeleted) throw error;
-      });
-    }
+    // Together, because a member that has removed itself is about to stop.
+    await Promise.all([
+      this.#isServer && this.#endSpaceAlarm(id, options),
+      this.#removeRow(id, info !== undefined, options),
+    ]);
     return this.#members();
+  }
+
+  async #removeRow(id: bigint, hadJoined: boolean, options: CallOptions): Promise<void> {
+    if (this.#machine.cluster.row(id) === undefined) return;
+    await this.#change({ type: 'remove', id }, options).catch((error: unknown) => {
+      // An embedded store's leader also deletes the rows of removed members.
+      const wasDeleted = hadJoined && hasCode(error, 'member-not-found');
+      if (!wasDeleted) throw error;
+    });
   }
 
   /** Only its own member clears an alarm. If space is still short, another raises it again. */
