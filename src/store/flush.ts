@@ -10,17 +10,22 @@ import { spansRestore } from './runtime/unflushed-writes.ts';
 /** Bounds how long later calls wait behind an attempt whose callers may have given up. */
 const attemptMsMax = 30_000;
 
+/**
+ * Only a `flush` reads a revision, for which a worker's user may lack the permission. A `paced-upload` may
+ * wait, so that others share it.
+ */
+type Purpose = 'flush' | 'upload' | 'paced-upload';
+
 /** One attempt is in flight, and the calls made meanwhile share the next. */
 export class Flushes {
   readonly #client: RetryingClient;
-  readonly #purpose: 'flush' | 'upload';
+  readonly #purpose: Purpose;
   /** Settles when the latest attempt has. Never rejects. */
   #latest: Promise<unknown> = Promise.resolve();
   #next: Promise<number | undefined> | undefined;
   #reading: Promise<number> | undefined;
 
-  /** @param purpose `upload` is paced, and reads no revision, for which a worker's user may lack the permission */
-  constructor(client: RetryingClient, purpose: 'flush' | 'upload' = 'flush') {
+  constructor(client: RetryingClient, purpose: Purpose = 'flush') {
     this.#client = client;
     this.#purpose = purpose;
   }
@@ -66,8 +71,8 @@ export class Flushes {
     this.#next = undefined;
     const { backend, unflushed } = this.#client;
     const upTo = unflushed.count;
-    const hasBucket = await backend.flush(this.#limits, this.#purpose === 'upload');
-    if (!hasBucket || this.#purpose === 'upload') return undefined;
+    const hasBucket = await backend.flush(this.#limits, this.#purpose === 'paced-upload');
+    if (!hasBucket || this.#purpose !== 'flush') return undefined;
     const revision = await this.#revision();
     unflushed.uploaded(upTo, revision);
     return revision;

@@ -145,6 +145,13 @@ export interface Outcome extends Omit<SavedOutcome, 'state'> {
   readonly state?: ItemState | undefined;
 }
 
+interface Outcomes {
+  readonly outcomes: Outcome[];
+  readonly finished: number | null;
+  /** Whether `result()` has been called for an unfinished one. Absent before release 0.8. */
+  readonly isAwaited?: true;
+}
+
 /**
  * The outcomes of those items that are finished or unknown. `finished` is null if the response was cut
  * short. Clients then ask again at once for all that is unanswered, so only outcomes may cut it short.
@@ -160,12 +167,13 @@ export const itemOutcomes = rule({
     tickets: is.optional(is.list(is.count)),
   }),
   needs: ({ tickets }) => (tickets === undefined ? undefined : 'result-tickets'),
-  run(view, { queue, ids, tickets }): { outcomes: Outcome[]; finished: number | null } {
+  run(view, { queue, ids, tickets }): Outcomes {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     const outcomes: Outcome[] = [];
     let bytes = 0;
     let finishedBytes = 0;
     let unfinishedBytes = 0;
+    let isAwaited = false;
     for (const [at, id] of ids.entries()) {
       if (bytes > pageBytesMax || finishedBytes > loadedBytesMax)
         return { outcomes, finished: null };
@@ -175,6 +183,7 @@ export const itemOutcomes = rule({
       const found = saved === undefined ? layout.find(id) : undefined;
       if (found !== undefined && !isFinished(found.state)) {
         unfinishedBytes += found.bytes;
+        isAwaited ||= found.tickets !== undefined;
         continue;
       }
       finishedBytes += found?.bytes ?? 0;
@@ -188,7 +197,7 @@ export const itemOutcomes = rule({
       outcomes.push({ id, ticket, state: item?.state, result, error, stack, errorDetails });
       for (const text of [id, result, error, stack, errorDetails]) bytes += text?.length ?? 0;
     }
-    return { outcomes, finished: finishedTotal(layout) };
+    return { outcomes, finished: finishedTotal(layout), ...(isAwaited && { isAwaited }) };
   },
 });
 

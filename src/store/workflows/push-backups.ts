@@ -6,6 +6,7 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
+import { itemOutcomes } from '../../primitives/queue/inspect.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
 import { Flushes } from '../flush.ts';
 import { isDerived } from '../items/derived-ids.ts';
@@ -23,7 +24,10 @@ interface Upload {
 /** Most uploads end sooner, and so cost no renewal of the claim. */
 const firstRenewalMs = 500;
 
-const flushes = new WeakMap<Core, Flushes>();
+/** The pauses before each look for a caller of `result()`, whose call can arrive just after the claim. */
+const awaitedChecksMs = [0, 10, 100];
+
+const flushes = new WeakMap<Core, { readonly paced: Flushes; readonly prompt: Flushes }>();
 /** These two belong to a session, because a recovery ends those. */
 const backedUpUntilMs = new WeakMap<Host['session'], number>();
 const latestUploads = new WeakMap<Host['session'], Upload>();
@@ -57,7 +61,7 @@ export async function backUpPush(host: Host): Promise<void> {
   const known = backups.get(host);
   if (known !== undefined) return known === 'done' ? undefined : known;
   const ended = new CancelController();
-  const backup = joinUpload(host).then(
+  const backup = joinUpload(host, ended).then(
     () => void backups.set(host, 'done'),
     async (error: unknown) => {
       // Uploads that fail at once never last until a renewal.
@@ -77,12 +81,12 @@ export function afterBackup<Result>(host: Host, send: () => Promise<Result>): Pr
 }
 
 /** All handlers of a store share the uploads. */
-async function joinUpload(host: Host): Promise<void> {
+async function joinUpload(host: Host, ended: CancelController): Promise<void> {
   const { session } = host;
   const latest = latestUploads.get(session);
   const upload = latest && isPushedBefore(host, latest.untilMs) ? latest : startUpload(host);
   try {
-    await upload.done;
+    await Promise.race([upload.done, hurryIfAwaited(host, upload, ended)]);
   } finally {
     if (latestUploads.get(session) === upload) latestUploads.delete(session);
   }
@@ -90,12 +94,41 @@ async function joinUpload(host: Host): Promise<void> {
 }
 
 function startUpload({ context: { core }, details, session }: Host): Upload {
-  const shared = flushes.get(core) ?? new Flushes(core.client, 'upload');
-  flushes.set(core, shared);
   // The claim has committed, and with it every push of an earlier time.
-  const upload = { untilMs: details.startedMs ?? 0, done: shared.upload({}) };
+  const upload = { untilMs: details.startedMs ?? 0, done: flushesOf(core).paced.upload({}) };
   latestUploads.set(session, upload);
   return upload;
+}
+
+/** Resolves when what `upload` covers is in the bucket, which is sooner if a caller waits for the item. */
+async function hurryIfAwaited(host: Host, upload: Upload, ended: CancelController): Promise<void> {
+  const { core } = host.context;
+  for (const pauseMs of awaitedChecksMs) {
+    if (pauseMs > 0) await core.client.rest(pauseMs, ended);
+    if (ended.aborted) break;
+    if (await isAwaited(host)) return flushesOf(core).prompt.upload({ signal: ended });
+  }
+  return upload.done;
+}
+
+/** Never rejects: the answer only affects the delay. */
+async function isAwaited({ context: { core, queue, name }, claim, id }: Host): Promise<boolean> {
+  try {
+    const { value } = await core.executor.run(itemOutcomes, { queue, ids: [claim.id] });
+    return value.isAwaited === true;
+  } catch (err) {
+    core.logger.debug({ queue: name, id, err }, 'could not check whether a result is awaited');
+    return false;
+  }
+}
+
+function flushesOf(core: Core) {
+  const known = flushes.get(core) ?? {
+    paced: new Flushes(core.client, 'paced-upload'),
+    prompt: new Flushes(core.client, 'upload'),
+  };
+  flushes.set(core, known);
+  return known;
 }
 
 async function keepClaim(host: Host, ended: CancelController): Promise<void> {

@@ -32,3 +32,23 @@ test.each([1, 3])('jobs on %i replicas share about two uploads a second', async 
   expect(perSecond).toBeLessThan(2.3);
   expect(Math.max(...delaysMs)).toBeLessThan(2_000);
 });
+
+test.each(['follow-up', 'sendOrStart'])('an awaited %s skips the pacing', async (kind) => {
+  const cluster = new ClusterWorld();
+  const [caller, worker] = await cluster.scaleUp(3, { cluster: { recover: 'auto' } });
+  const mails = worker!.store!.queue('mails');
+  void worker!.store!.workflow('orders').work(async (_, run) => {
+    if (kind === 'follow-up') run.writes.push(mails, null);
+    else await run.step('charge', () => {});
+  });
+  const orders = caller!.store!.workflow('orders');
+  const order = async (id: string) => {
+    if (kind === 'follow-up') await orders.push(null, { id });
+    else await orders.sendOrStart(id, 'paid', null, { start: null });
+    await orders.result(id);
+  };
+  await cluster.pass(2_000);
+  const fromMs = cluster.world.nowMs;
+  for (let at = 0; at < 20; at++) await cluster.run(order(`order-${at}`));
+  expect((cluster.world.nowMs - fromMs) / 20).toBeLessThan(200);
+});
