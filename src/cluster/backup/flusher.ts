@@ -8,7 +8,7 @@ import type { Archiver } from '../../member/archive/archiver.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { MemberControl } from '../member/member-control.ts';
-import type { FlushProgress } from '../messages.ts';
+import type { FlushProgress, FlushRequest } from '../messages.ts';
 import { withTimeout } from '../pacer.ts';
 import { messageOf } from '../replica/notices.ts';
 
@@ -19,6 +19,8 @@ const runMsMax = 30_000;
 const retryMs = 100;
 /** A request that can wait starts a run only this long after the previous one began, so that more share it. */
 const sharedRunEveryMs = 500;
+/** Joins this member's ticket and the coordinator's. */
+const ticketSeparator = ' ';
 
 export class Flusher {
   readonly #ports: Pick<Ports, 'clock'>;
@@ -51,7 +53,8 @@ export class Flusher {
   async answer(ticket: string | undefined, canWait?: boolean): Promise<FlushProgress> {
     const member = this.#member;
     const next = this.#started + 1;
-    const needed = this.hasIssued(ticket) ? Number(ticket!.slice(this.#prefix.length)) : next;
+    const [own] = ticket?.split(ticketSeparator) ?? [];
+    const needed = this.hasIssued(own) ? Number(own!.slice(this.#prefix.length)) : next;
     const untilMs = member.nowMs() + responseMsMax;
     while (!(this.#completed >= needed)) {
       if (member.stopped.aborted) throw member.stopped.reason;
@@ -65,6 +68,26 @@ export class Flusher {
       await sleep(this.#ports.clock, wakeMs - member.nowMs(), [this.#running ?? member.stopped]);
     }
     return {};
+  }
+
+  /**
+   * For a member that has stepped in, or no longer coordinates. While the coordinator uploads too, this
+   * member can lose every race for the next segment, so the upload of either one ends the request.
+   */
+  async answerBeside(
+    { ticket, canWait }: FlushRequest,
+    askCoordinator: (ticket: string | undefined) => Promise<FlushProgress>,
+  ): Promise<FlushProgress> {
+    const [, known] = ticket?.split(ticketSeparator) ?? [];
+    // This member's own run goes on without a coordinator, and reports its own failures.
+    const asking = askCoordinator(known).catch(() => undefined);
+    const own = await this.answer(ticket, canWait);
+    if (own.ticket === undefined) return own;
+    const theirs = await asking;
+    const hasUploaded = theirs !== undefined && theirs.ticket === undefined && !theirs.lacksBucket;
+    if (hasUploaded) return {};
+    const other = theirs?.ticket ?? known;
+    return other === undefined ? own : { ...own, ticket: own.ticket + ticketSeparator + other };
   }
 
   #start(): CancelController {

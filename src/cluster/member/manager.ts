@@ -441,12 +441,16 @@ export class Manager implements MemberManager {
     const { member, bucket } = this;
     if (bucket === undefined) return { lacksBucket: true };
     const { flusher } = bucket;
-    if (member.leads || !member.has('flushes') || flusher.hasIssued(request.ticket))
+    if (member.leads || !member.has('flushes'))
       return flusher.answer(request.ticket, request.canWait);
-    if (member.leader === NO_MEMBER || isForwarded)
-      throw noLeaderError(SYSTEM_GROUP, member.leader);
-    const forwarded = { ...request, isForwarded: true };
-    const progress = await member.call<FlushProgress>(member.leader, forwarded, forwardMsMax);
+    const forward = async (ticket: string | undefined): Promise<FlushProgress> => {
+      if (member.leader === NO_MEMBER || isForwarded)
+        throw noLeaderError(SYSTEM_GROUP, member.leader);
+      const forwarded = { ...request, ticket, isForwarded: true };
+      return member.call<FlushProgress>(member.leader, forwarded, forwardMsMax);
+    };
+    if (flusher.hasIssued(request.ticket)) return flusher.answerBeside(request, forward);
+    const progress = await forward(request.ticket);
     const stepsIn = progress.failure !== undefined && bucket.keeper.records.access.isHealthy;
     return stepsIn ? flusher.answer(undefined, request.canWait) : progress;
   }

@@ -52,3 +52,36 @@ test.each(['follow-up', 'sendOrStart'])('an awaited %s skips the pacing', async 
   for (let at = 0; at < 20; at++) await cluster.run(order(`order-${at}`));
   expect((cluster.world.nowMs - fromMs) / 20).toBeLessThan(200);
 });
+
+test('a replica that has stepped in does not wait to outrun a recovered coordinator', async () => {
+  const cluster = new ClusterWorld();
+  const [coordinator, other] = await cluster.scaleUp(3, { cluster: { recover: 'auto' } });
+  const { bucket, world } = cluster;
+  await cluster.pass(3_000);
+  const writers = new Set<string>();
+  bucket.onRequest = (host, method, key) => {
+    if (key.includes('/log/') && method !== 'get' && method !== 'list') writers.add(host);
+    return undefined;
+  };
+  const write = () => coordinator!.store!.put('key', 'value');
+  await cluster.run(write());
+  await cluster.run(coordinator!.store!.flush());
+  expect([...writers]).toEqual([coordinator!.name]);
+
+  bucket.cutOff.add(coordinator!.name);
+  await cluster.run(write());
+  const fromMs = world.nowMs;
+  let tookMs: number | undefined;
+  void other!.store!.flush().then(() => (tookMs = world.nowMs - fromMs));
+  await cluster.pass(600);
+  bucket.cutOff.clear();
+  bucket.heldUntilMs.set(coordinator!.name, fromMs + 900);
+  // The other replica is slow, so the newest segment that it has read is always outdated.
+  while (world.nowMs - fromMs < 5_000) {
+    bucket.heldUntilMs.set(other!.name, world.nowMs + 100);
+    void write().then(() => coordinator!.store!.flush());
+    await cluster.pass(50);
+  }
+  expect(writers).toContain(other!.name);
+  expect(tookMs).toBeLessThan(5_000);
+});
