@@ -7,7 +7,6 @@ import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
 import { NodeClock } from '../platform/node-clock.ts';
@@ -218,12 +217,9 @@ test('a connection that was accepted before the signal can still send its reques
   const service = run(({ store }) => async (_, response) => {
     response.end(String(await store.counter('visits').add()));
   });
-  await service.running;
-  const { server } = await service.context;
-  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
-  await once(server, 'connection');
+  const { socket, signal } = await connected(service);
   service.emit('signal');
-  await sleep(20);
+  await expect.poll(() => signal.aborted).toBe(true);
   socket.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
   expect(await text(socket)).toMatch(/^HTTP\/1.1 200.*\n1$/s);
   expect(await service.exited).toBe(0);
@@ -231,11 +227,11 @@ test('a connection that was accepted before the signal can still send its reques
 
 async function connected(service: ReturnType<typeof run>) {
   await service.running;
-  const { server } = await service.context;
+  const { server, signal } = await service.context;
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
   onTestFinished(() => void socket.destroy());
   const [accepted] = await once(server, 'connection');
-  return { server, socket, accepted };
+  return { server, socket, accepted, signal };
 }
 
 test('a response that has ended is sent in full, even if the application closes the server', async () => {
@@ -257,11 +253,12 @@ test('a response that has ended is sent in full, even if the application closes 
 
 test('a request that is half received at the signal is answered', async () => {
   const service = run(() => (_, response) => response.end('done'));
-  const { socket, accepted } = await connected(service);
+  const { socket, accepted, signal } = await connected(service);
   socket.write('GET / HTTP/1.1\r\n');
   await expect.poll(() => accepted.bytesRead).toBeGreaterThan(0);
   service.emit('signal');
-  await sleep(100);
+  // The signal fires after the idle connections have been closed.
+  await expect.poll(() => signal.aborted).toBe(true);
   socket.write('host: a\r\n\r\n');
   expect(await text(socket)).toMatch(/connection: close.*done$/s);
 });
