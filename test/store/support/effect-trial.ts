@@ -15,6 +15,7 @@ import {
   type WorkflowRun,
 } from '../../../src/store.ts';
 import { BusinessTrial } from './business-trial.ts';
+import { forever, numbers } from './rig.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
 import { always, generate, type Program } from './workflow-programs.ts';
 import { openSlow } from './workflow-trial.ts';
@@ -40,9 +41,6 @@ interface Entry {
   /** How many recoveries came before it. A run cannot know what happened in a lost tail. */
   readonly epoch: number;
 }
-
-const forever = (): Promise<never> => new Promise(() => {});
-const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at);
 
 /** Returns the violations. The business doubles the cost of a trial. */
 export function runEffectTrial(seed: number, hasBusiness = true): Promise<string[]> {

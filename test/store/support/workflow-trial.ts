@@ -11,6 +11,7 @@ import {
   type WorkflowRun,
 } from '../../../src/store.ts';
 
+import { forever, numbers } from './rig.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
 import { always, failed, generate, interpret, type Program } from './workflow-programs.ts';
 
@@ -27,8 +28,6 @@ interface Instance {
   isDead: boolean;
 }
 
-const forever = (): Promise<never> => new Promise(() => {});
-const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at);
 const options = { attempts: 50, retryMs: 20, onMismatch: 'fail' } as const;
 const isUnder = (path: string, prefix: string): boolean => path.startsWith(`${prefix}/`);
 
