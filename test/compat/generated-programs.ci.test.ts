@@ -53,10 +53,10 @@ function corrected(lines: Line[], program: Program): Line[] {
 const usesTransaction = ({ subject, form }: Program) =>
   subject === 'events' && form === 'transaction';
 
-/** Machines and `sendOrStart()` came with 0.7. Its transaction has the three faults that the last test shows. */
+/** Machines, successors and `sendOrStart()` came with 0.7. Its transaction has the three faults that the last test shows. */
 const references = (program: Program): Older[] => {
   if (usesTransaction(program)) return ['0.6'];
-  return program.subject === 'machines' || program.subject === 'events' ? ['0.7'] : ['0.6', '0.7'];
+  return ['machines', 'events', 'successors'].includes(program.subject) ? ['0.7'] : ['0.6', '0.7'];
 };
 
 it.for(subjects)('programs with %s have the results of 0.6 and 0.7', async (subject, context) => {

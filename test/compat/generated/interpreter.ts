@@ -186,6 +186,28 @@ function events({ store, module, program, effect }: Setting): Actions {
   };
 }
 
+/** Each run handles one event, and leaves the others to its successor. Some events repeat a key. */
+function successors({ store, module, program, effect }: Setting): Actions {
+  const flow = store.workflow<number>('w', module.json<number>(), program.options);
+  void flow.work(async (start, run) => {
+    const event = await run.waitFor('add');
+    await run.sleep('work', 10_000);
+    await run.step('handle', () => effect('handled', { id: run.id, start, event }));
+    if (event === 7) throw new module.PermanentError('broken');
+  });
+  return {
+    ...itemActions(flow),
+    add({ id, value, options }) {
+      if (program.form === 'sendOrStart')
+        return flow.sendOrStart(id, 'add', value, { ...options, start: value });
+      return store.transaction((tx) => {
+        tx.push(flow, value, { id, ifExists: 'replace-finished' });
+        tx.send(flow, id, 'add', value, options);
+      });
+    },
+  };
+}
+
 async function machines({ store, module, effect }: Setting): Promise<Actions> {
   const receipts = store.queue('receipts', module.json<string>());
   void receipts.work((name) => effect('receipt', { name }));
@@ -220,6 +242,7 @@ const setUps: Record<Subject, (setting: Setting) => Actions | Promise<Actions>> 
   queues,
   workflows,
   events,
+  successors,
   machines,
 };
 

@@ -5,7 +5,15 @@
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 
 export const dayMs = 86_400_000;
-export const subjects = ['keys', 'locks', 'queues', 'workflows', 'events', 'machines'] as const;
+export const subjects = [
+  'keys',
+  'locks',
+  'queues',
+  'workflows',
+  'events',
+  'successors',
+  'machines',
+] as const;
 export type Subject = (typeof subjects)[number];
 
 export interface Step {
@@ -20,7 +28,7 @@ export interface Step {
 export interface Program {
   readonly subject: Subject;
   readonly options: Record<string, unknown>;
-  /** For `events`: how they are sent. */
+  /** For `events` and `successors`: how they are sent. */
   readonly form: 'transaction' | 'sendOrStart';
   readonly steps: readonly Step[];
 }
@@ -34,6 +42,7 @@ const actions: Record<Subject, string> = {
   queues: itemActions,
   workflows: `${itemActions} send send`,
   events: 'add add add add get get cancel mute unmute unmute break mend mend',
+  successors: 'add add add add get retry discard',
   machines: 'deposit deposit withdraw withdraw order balance',
 };
 
@@ -52,6 +61,7 @@ export function generate(subject: Subject, seed: number): Program {
     }),
     workflows: () => ({ ifExists: maybe('replace', 'replace-finished') }),
     events: () => ({ count: pick(1, 1, 1, 2) }),
+    successors: () => ({ idempotencyKey: maybe('one', 'two', 'three') }),
     machines: () => ({ idempotencyKey: maybe('one', 'two') }),
   };
   const steps: Step[] = Array.from({ length: 30 }, () => ({
@@ -73,7 +83,8 @@ export function generate(subject: Subject, seed: number): Program {
     retryMs: 2_000,
     jitter: 0,
     keepCompleted: maybe(...keep),
-    keepFailed: maybe(...keep),
+    // Release 0.7 ignores it for these runs, which the `events` programs cover.
+    keepFailed: subject === 'successors' ? undefined : maybe(...keep),
   };
   const form = seed % 3 === 0 ? 'sendOrStart' : 'transaction';
   return { subject, options: defined(options), form, steps };
