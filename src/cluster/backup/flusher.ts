@@ -22,6 +22,8 @@ const sharedRunEveryMs = 500;
 /** Joins this member's ticket and the coordinator's. */
 const ticketSeparator = ' ';
 
+type AskCoordinator = (ticket: string | undefined) => Promise<FlushProgress>;
+
 export class Flusher {
   readonly #ports: Pick<Ports, 'clock'>;
   readonly #member: MemberControl;
@@ -50,6 +52,20 @@ export class Flusher {
     return ticket?.startsWith(this.#prefix) === true;
   }
 
+  /** The coordinator uploads. This member steps in if that runs release 0.4, or cannot use the bucket. */
+  async route(
+    request: FlushRequest,
+    askCoordinator: AskCoordinator,
+    access: { readonly isHealthy: boolean },
+  ): Promise<FlushProgress> {
+    const { ticket, canWait } = request;
+    if (this.#member.leads || !this.#member.has('flushes')) return this.answer(ticket, canWait);
+    if (this.hasIssued(ticket)) return this.#answerBeside(request, askCoordinator);
+    const progress = await askCoordinator(ticket);
+    const stepsIn = progress.failure !== undefined && access.isHealthy;
+    return stepsIn ? this.answer(undefined, canWait) : progress;
+  }
+
   async answer(ticket: string | undefined, canWait?: boolean): Promise<FlushProgress> {
     const member = this.#member;
     const next = this.#started + 1;
@@ -74,9 +90,9 @@ export class Flusher {
    * For a member that has stepped in, or no longer coordinates. While the coordinator uploads too, this
    * member can lose every race for the next segment, so the upload of either one ends the request.
    */
-  async answerBeside(
+  async #answerBeside(
     { ticket, canWait }: FlushRequest,
-    askCoordinator: (ticket: string | undefined) => Promise<FlushProgress>,
+    askCoordinator: AskCoordinator,
   ): Promise<FlushProgress> {
     const [, known] = ticket?.split(ticketSeparator) ?? [];
     // This member's own run goes on without a coordinator, and reports its own failures.

@@ -436,23 +436,16 @@ export class Manager implements MemberManager {
     };
   }
 
-  /** The coordinator uploads. This member steps in if that runs release 0.4, or cannot use the bucket. */
   async #flush(request: FlushRequest, isForwarded: boolean): Promise<FlushProgress> {
     const { member, bucket } = this;
     if (bucket === undefined) return { lacksBucket: true };
-    const { flusher } = bucket;
-    if (member.leads || !member.has('flushes'))
-      return flusher.answer(request.ticket, request.canWait);
     const forward = async (ticket: string | undefined): Promise<FlushProgress> => {
       if (member.leader === NO_MEMBER || isForwarded)
         throw noLeaderError(SYSTEM_GROUP, member.leader);
       const forwarded = { ...request, ticket, isForwarded: true };
       return member.call<FlushProgress>(member.leader, forwarded, forwardMsMax);
     };
-    if (flusher.hasIssued(request.ticket)) return flusher.answerBeside(request, forward);
-    const progress = await forward(request.ticket);
-    const stepsIn = progress.failure !== undefined && bucket.keeper.records.access.isHealthy;
-    return stepsIn ? flusher.answer(undefined, request.canWait) : progress;
+    return bucket.flusher.route(request, forward, bucket.keeper.records.access);
   }
 
   /** Gets the coordinator's verdict, wherever it runs. */
