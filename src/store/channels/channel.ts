@@ -4,7 +4,6 @@ import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { wireName } from '../key-layout.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
-import { deliveryUs } from '../runtime/delivery-budget.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
 import { type Link, linkOf } from './link.ts';
 import { Subscriber } from './subscriber.ts';
@@ -101,7 +100,9 @@ export class Channel<Value, Given = Value> {
     );
     whenFired([subscriber.ended], unlisten);
     if (!subscriber.ended.aborted) this.#link.subscribe(subscriber);
-    const messages = this.#messages(subscriber);
+    const subject = `a message of ${this.name}`;
+    const decode = (body: Uint8Array) => decoded(this.#format, subject, body);
+    const messages = subscriber.messages(this.#link.deliveries, decode);
     return {
       ready: subscriber.ready,
       next: () => messages.next(),
@@ -113,24 +114,5 @@ export class Channel<Value, Given = Value> {
         return this;
       },
     };
-  }
-
-  async *#messages(subscriber: Subscriber): AsyncGenerator<ChannelMessage<Value>, void> {
-    const subject = `a message of ${this.name}`;
-    try {
-      while (!subscriber.ended.aborted) {
-        const body = subscriber.take();
-        if (body === undefined) {
-          await subscriber.changed();
-          continue;
-        }
-        const turn = this.#link.deliveries.take(deliveryUs(body.length));
-        if (turn !== undefined) await turn;
-        if (!subscriber.ended.aborted) yield { value: await decoded(this.#format, subject, body) };
-      }
-      if (subscriber.ended.reason !== undefined) throw subscriber.ended.reason;
-    } finally {
-      subscriber.stop(undefined);
-    }
   }
 }

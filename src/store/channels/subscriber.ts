@@ -1,7 +1,9 @@
 /** One subscription's state, and the messages and gaps that its consumer has not reached yet. */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { type Entry, queueBytesMax, sizeOf } from '../../kv/channels/protocol.ts';
+import type { Lane } from '../../ports/scheduler.ts';
 import { aborted } from '../runtime/deadline.ts';
+import { deliveryUs } from '../runtime/delivery-budget.ts';
 import { hasCode } from '../runtime/failures.ts';
 
 export class Subscriber {
@@ -67,8 +69,30 @@ export class Subscriber {
     else if (this.#newer.at(-1) !== 'gap') this.#newer.push('gap');
   }
 
+  /** Yields its messages, within the lane's share of each turn. Throws if the subscription fails. */
+  async *messages<Value>(
+    lane: Lane,
+    decode: (body: Uint8Array) => Value | Promise<Value>,
+  ): AsyncGenerator<{ value: Value }, void> {
+    try {
+      while (!this.ended.aborted) {
+        const body = this.#take();
+        if (body === undefined) {
+          await this.#changed();
+          continue;
+        }
+        const turn = lane.take(deliveryUs(body.length));
+        if (turn !== undefined) await turn;
+        if (!this.ended.aborted) yield { value: await decode(body) };
+      }
+      if (this.ended.reason !== undefined) throw this.ended.reason;
+    } finally {
+      this.stop(undefined);
+    }
+  }
+
   /** The next message, if there is one. Reports the gaps before it. */
-  take(): Uint8Array | undefined {
+  #take(): Uint8Array | undefined {
     for (;;) {
       if (this.#older.length === 0) [this.#older, this.#newer] = [this.#newer.reverse(), []];
       const next = this.#older.pop();
@@ -81,7 +105,7 @@ export class Subscriber {
     }
   }
 
-  changed(): Promise<void> {
+  #changed(): Promise<void> {
     return new Promise((resolve) => {
       if (this.ended.aborted) resolve();
       else this.#wake = resolve;

@@ -9,7 +9,6 @@ import { Subscriber } from '../channels/subscriber.ts';
 import { keyText } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
-import { deliveryUs } from '../runtime/delivery-budget.ts';
 
 const from = is.text;
 const stamp = is.count;
@@ -77,10 +76,7 @@ export class Mailbox {
       for (const subscriber of subscribers) subscriber.stop(undefined);
     };
     const closing = this.#core.client.closed.subscribe(stop);
-    for (const subscriber of subscribers) {
-      this.#link.subscribe(subscriber);
-      void this.#deliver(subscriber);
-    }
+    for (const subscriber of subscribers) this.#link.subscribe(subscriber);
     try {
       await Promise.all(subscribers.map(({ ready }) => ready));
     } catch (error) {
@@ -88,6 +84,12 @@ export class Mailbox {
       stop();
       throw error;
     }
+    const warn = (err: unknown): void =>
+      this.#core.logger.warn(
+        { err },
+        'a shared cache can no longer exchange values with other processes',
+      );
+    for (const subscriber of subscribers) this.#deliver(subscriber).catch(warn);
   }
 
   /** A message is a line of JSON, followed by its bytes. Resolves to whether it has left this process. */
@@ -107,14 +109,10 @@ export class Mailbox {
   }
 
   async #deliver(subscriber: Subscriber): Promise<void> {
-    while (!subscriber.ended.aborted) {
-      const body = subscriber.take();
-      if (body === undefined) {
-        await subscriber.changed();
-        continue;
-      }
-      const turn = this.#link.deliveries.take(deliveryUs(body.length));
-      if (turn !== undefined) await turn;
+    for await (const { value: body } of subscriber.messages(
+      this.#link.deliveries,
+      (each) => each,
+    )) {
       const end = body.indexOf(lineFeed);
       const message = parse(body.subarray(0, end));
       if (message && message.from !== this.id) this.#receive(message, body.subarray(end + 1));
