@@ -30,9 +30,7 @@ export class Timetable {
       const text = pattern instanceof Date ? pattern.toISOString() : pattern;
       this.#cron = new Cron(text, { utcOffset: 0, paused: true });
       this.pattern = this.#cron.getPattern() ?? text;
-      // An empty name means the system's time zone.
-      const format = { timeZone: timeZone || undefined, timeZoneName: 'longOffset' } as const;
-      this.#zone = timeZone === 'UTC' ? undefined : new Intl.DateTimeFormat('en-US', format);
+      this.#zone = timeZone === 'UTC' ? undefined : offsetFormatOf(timeZone);
       const dateMs = this.#cron.getOnce()?.getTime();
       this.#dateMs =
         dateMs === undefined || explicitOffset.test(text) ? dateMs : this.#instantOf(dateMs);
@@ -109,10 +107,37 @@ export class Timetable {
   }
 }
 
+/** Parsing a pattern costs more than finding its next time, and loading a time zone costs still more. */
+const timetables = new Map<string, Timetable>();
+const offsetFormats = new Map<string, Intl.DateTimeFormat>();
+const keptMax = 1_024;
+
+function kept<Value>(values: Map<string, Value>, key: string, create: () => Value): Value {
+  const known = values.get(key);
+  if (known !== undefined) return known;
+  const value = create();
+  if (values.size === keptMax) values.clear();
+  values.set(key, value);
+  return value;
+}
+
+/** An empty name means the system's time zone, which can change. */
+function offsetFormatOf(timeZone: string): Intl.DateTimeFormat {
+  const format = { timeZone: timeZone || undefined, timeZoneName: 'longOffset' } as const;
+  const create = () => new Intl.DateTimeFormat('en-US', format);
+  return timeZone ? kept(offsetFormats, timeZone, create) : create();
+}
+
+/** For patterns that are read from records. @throws QuorateError `invalid-config` */
+export function timetableOf(pattern: string, timeZone: string): Timetable {
+  const create = () => new Timetable(pattern, timeZone);
+  return timeZone ? kept(timetables, `${timeZone}\n${pattern}`, create) : create();
+}
+
 /** The next time of a stored job; undefined if there is none or its pattern is empty or invalid. */
 export function nextTimeOf(pattern: string, timeZone: string, after: string): string | undefined {
   try {
-    const nextMs = new Timetable(pattern, timeZone).next(Date.parse(after));
+    const nextMs = timetableOf(pattern, timeZone).next(Date.parse(after));
     return nextMs === undefined ? undefined : new Date(nextMs).toISOString();
   } catch (error) {
     if (error instanceof QuorateError) return undefined;

@@ -6,7 +6,7 @@
 import { stringifyJson } from '../../base/json.ts';
 import type { ItemOptions } from '../items/options.ts';
 import { lateMsMax } from '../schedules/due-times.ts';
-import { Timetable } from '../schedules/timetable.ts';
+import { type Timetable, timetableOf } from '../schedules/timetable.ts';
 
 /** What decides the due times: `cron` with its `timeZone`, or `everyMs`. */
 export interface Timing {
@@ -43,9 +43,6 @@ export interface ScheduleRecord {
 
 type Times = Pick<Timetable, 'next' | 'latest'>;
 
-/** Parsing a pattern and its time zone costs more than the rest of a push. */
-const timetables = new Map<string, Timetable>();
-const timetablesMax = 128;
 const skewMsMax = 3_600_000;
 
 /** @throws QuorateError `invalid-config` */
@@ -55,11 +52,7 @@ export function timesOf({ cron, timeZone, everyMs, startMs }: Timing, sinceMs: n
     const floor = (ms: number) => originMs + Math.floor((ms - originMs) / everyMs) * everyMs;
     return { next: (afterMs) => floor(afterMs) + everyMs, latest: (_, untilMs) => floor(untilMs) };
   }
-  const key = `${timeZone}\n${cron}`;
-  const timetable = timetables.get(key) ?? new Timetable(cron!, timeZone!);
-  if (timetables.size === timetablesMax) timetables.clear();
-  timetables.set(key, timetable);
-  return timetable;
+  return timetableOf(cron!, timeZone!);
 }
 
 /** With unchanged timing, the next time stays even if it is overdue. A pause always stays. */

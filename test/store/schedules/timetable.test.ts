@@ -1,6 +1,6 @@
 /** The times of single dates and of patterns that end, and the next time of a stored job. */
 import { expect, it } from 'vitest';
-import { nextTimeOf, Timetable } from '../../../src/store/schedules/timetable.ts';
+import { nextTimeOf, Timetable, timetableOf } from '../../../src/store/schedules/timetable.ts';
 import { rejects } from '../support/rig.ts';
 
 const zone = 'Asia/Kolkata';
@@ -51,4 +51,10 @@ it('the error for an invalid time zone names the pattern, the zone and the reaso
   const text = '"* * * * *" in Mars: Invalid time zone';
   const error = await rejects(() => new Timetable('* * * * *', 'Mars'), 'invalid-config', text);
   expect(error.cause).toBeInstanceOf(RangeError);
+});
+
+it('a stored pattern is parsed once for each time zone', () => {
+  const [first, again, other] = [zone, zone, 'UTC'].map((each) => timetableOf('0 12 * * *', each));
+  expect(again).toBe(first);
+  expect(other!.next(0)! - first!.next(0)!).toBe(5.5 * 3_600_000);
 });
