@@ -28,8 +28,8 @@ export function ownersOfHandle(core: Core): readonly Work[] {
   // Only the stack shows a handler that began before the first `acquire()`, and not which one it is.
   const untracked = runningWork.untracked(core.work);
   if (untracked.length === 0) return [];
-  if (isCalledBy('handleWorkflowRun')) throw outsideStep();
-  return isCalledBy('handleQueueItem') ? untracked : [];
+  if (isCalledBy('runQuorateWorkflow')) throw outsideStep();
+  return isCalledBy('runQuorateHandler') ? untracked : [];
 }
 
 /** Calls `listener` once all of the owners have ended, if any of them was dropped. */

@@ -148,8 +148,8 @@ export class ItemAttempt implements StepHost {
     return this.#handling.host === this ? this.#handling.steps : undefined;
   }
 
-  /** Never rejects. It stays pending if the handler suspends. `own-push.ts` looks for its name. */
-  async handleQueueItem(body: Uint8Array): Promise<void> {
+  /** Never rejects. It stays pending if the handler suspends. `isCalledBy()` looks for its name. */
+  async runQuorateHandler(body: Uint8Array): Promise<void> {
     this.payload = body;
     const { queue, format } = this.context;
     const { keptRuns, handler } = this.#owner;

@@ -25,5 +25,5 @@ export function warnAboutRunningId(
 }
 
 function isInHandler(): boolean {
-  return callContexts.current !== undefined || isCalledBy('handleQueueItem');
+  return callContexts.current !== undefined || isCalledBy('runQuorateHandler');
 }

@@ -159,8 +159,8 @@ export class Worker implements AttemptOwner {
   }
 
   /** Only a frame on the stack of a workflow's handler: `locks/handle-owner.ts` looks for its name. */
-  async handleWorkflowRun(attempt: ItemAttempt, body: Uint8Array): Promise<void> {
-    await attempt.handleQueueItem(body);
+  async runQuorateWorkflow(attempt: ItemAttempt, body: Uint8Array): Promise<void> {
+    await attempt.runQuorateHandler(body);
   }
 
   #freeSlots(): number {
@@ -352,8 +352,8 @@ export class Worker implements AttemptOwner {
       }
       const body = blobs[details.blob]!;
       void (this.context.workflow
-        ? this.handleWorkflowRun(attempt, body)
-        : attempt.handleQueueItem(body));
+        ? this.runQuorateWorkflow(attempt, body)
+        : attempt.runQuorateHandler(body));
     }
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;

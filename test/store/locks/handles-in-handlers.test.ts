@@ -29,7 +29,10 @@ describe.each(['first', 'later'])('handlers that suspend with a handle (%s call)
     await t.queue.pushMany([{ value: 'sleeps' }, { value: 'works' }]);
     void t.queue.work(handle, { concurrency: 2 });
     await t.pass(50);
-    const outside = await t.store.acquire('outside');
+    // An application's functions can have any name.
+    const handleQueueItem = () => t.store.acquire('outside');
+    const handleWorkflowRun = () => handleQueueItem();
+    const outside = await handleWorkflowRun();
     expect(await isFree(t.other, 'works')).toBe(false);
     await t.pass(450);
     expect(await isFree(t.other, 'sleeps')).toBe(true);
