@@ -1,8 +1,8 @@
 /** `queue.schedules`: schedules that are data, each of which pushes an item to its queue at its times. */
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
 import { checkNumber, countOfWire } from '../check-number.ts';
-import { idText } from '../items/options.ts';
+import { idText, strictly } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { escaped, keyBytes } from '../key-layout.ts';
 import { decoded, encodeValue, type Format } from '../keys/formats.ts';
@@ -80,7 +80,7 @@ export class Schedules<Value, Given = Value> {
     checkOptionsStrictly(options, names);
     const { prefix = '', limit = Infinity, signal, timeoutMs } = options;
     checkNumber('limit', limit);
-    let { after } = options;
+    let after = strictly('after', options.after, afterOf);
     // Not one snapshot, whose revision could be compacted under a slow consumer.
     for (let left = Math.floor(limit); left > 0; left -= pageSchedules) {
       const range = { prefix, after, limit: Math.min(left, pageSchedules) };
@@ -152,6 +152,12 @@ export class Schedules<Value, Given = Value> {
 
 const dateOf = (timeMs: number | undefined): Date | undefined =>
   timeMs === undefined ? undefined : new Date(timeMs);
+
+function afterOf(name: string, given: string): string {
+  const id = idText(given);
+  if (typeof id === 'string') return id;
+  throw wrongValue(name, given, 'the id of a schedule');
+}
 
 /** @throws QuorateError `invalid-name` */
 function scheduleIdOf(given: string): string {

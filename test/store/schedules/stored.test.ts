@@ -271,6 +271,8 @@ it('list() pages by id, within a prefix, and tolerates a payload of another form
   expect(await listed({ prefix: 'b/', after: 'a' })).toEqual(ids.slice(0, -1));
   expect(await listed({ after: 'b/1009', limit: 201 })).toEqual(ids.slice(10, 211));
   expect(await listed({ prefix: 'a', after: 'b' })).toEqual([]);
+  expect(await listed({ after: null, limit: 1 })).toEqual(['a']);
+  await rejects(listed({ after: { id: 'a' } }), 'invalid-config', 'the id of a schedule');
   expect(await t.schedules.get('a')).toMatchObject({ value: undefined, everyMs: hour });
 });
 
