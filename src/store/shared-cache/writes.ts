@@ -14,8 +14,8 @@ import type { Layout } from './layout.ts';
 export const pendingWritesMax = 10_000;
 /** Each clear in a full store takes from the margin that lets queues finish their work. */
 const fullPauseMs = 100;
-/** Overlapping writes leave this far apart, because a request costs far more than a write. */
-const lingerMs = 4;
+/** Groups of overlapping writes leave this far apart. Each costs a flush of the log, which other calls wait for. */
+const lingerMs = 8;
 const lastingFailures = ['access-denied', 'native-store-required', 'closing'] as const;
 const isLasting = (error: unknown): boolean => lastingFailures.some((code) => hasCode(error, code));
 const ignore = (): void => {};
@@ -40,6 +40,8 @@ export interface WritesInit {
 export class Writes {
   readonly #init: WritesInit;
   #pending = 0;
+  /** Writes that have been sent. Without any, a burst leaves at once. */
+  #inFlight = 0;
   /** Resolves when the latest write has been sent. */
   #turn = Promise.resolve();
   /** When the latest group of overlapping writes leaves, on the monotonic clock. */
@@ -132,13 +134,13 @@ export class Writes {
   }
 
   async #run({ weight, prepare, send }: Write): Promise<void> {
-    if (this.#pending > 0) this.#linger();
+    if (this.#inFlight > 0) this.#linger();
     this.#pending += weight;
     const sent = this.#turn
       .then(this.#init.open)
       .then(() => this.#init.counters.create())
       .then(prepare)
-      .then(() => ({ outcome: send() }));
+      .then(() => ({ outcome: this.#send(send) }));
     this.#turn = sent.then(ignore, ignore);
     try {
       await (await sent).outcome;
@@ -148,6 +150,11 @@ export class Writes {
     } finally {
       this.#pending -= weight;
     }
+  }
+
+  #send(send: Write['send']): Promise<unknown> {
+    this.#inFlight++;
+    return send().finally(() => this.#inFlight--);
   }
 
   /** Makes this write and those that follow it wait for the next group. */
