@@ -35,9 +35,7 @@ export class CachedKeyv {
 
   /** @returns whether a get found the key just before */
   async delete(key: string): Promise<boolean> {
-    const found = await this.#cache.get(this.#prefix + key);
-    await this.#cache.delete(this.#prefix + key, this.#call);
-    return found !== undefined;
+    return (await this.#cache.take(this.#prefix + key, this.#call)) !== undefined;
   }
 
   clear(namespace: string | undefined): Promise<void> {

@@ -39,7 +39,7 @@ export interface Invalidation {
 const optionNames: NamesOf<CacheOptions> = { ttlMs: true, staleMs: true, bytesMax: true };
 const getOptionNames: NamesOf<GetOrSetOptions> = { tags: 'list', signal: 'signal' };
 /** @internal */
-export const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
+const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
 
 /** Caches values in this process, and removes them from all processes on request. */
 export class Cache<Value, Given = Value> {
@@ -110,7 +110,7 @@ export class Cache<Value, Given = Value> {
 }
 
 /** @internal */
-export function textsOf(name: string, texts: readonly string[] | undefined): readonly string[] {
+function textsOf(name: string, texts: readonly string[] | undefined): readonly string[] {
   for (const text of texts ?? [])
     if (typeof text !== 'string') throw wrongValue(name, text, 'a string');
   return texts ?? [];

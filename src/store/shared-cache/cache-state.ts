@@ -117,8 +117,10 @@ export class CacheState {
     return Promise.all([kept, ended]).then(() => {});
   }
 
-  delete(key: string, limits: Limits): Promise<void> {
-    return this.set({ key, tags: noTags, expiresAtMs: Number.NEGATIVE_INFINITY }, noValue, limits);
+  /** @param earlier what must end first. The delete keeps its place among the writes meanwhile. */
+  delete(key: string, limits: Limits, earlier?: Promise<unknown>): Promise<void> {
+    const value = earlier?.then(() => noValue) ?? noValue;
+    return this.set({ key, tags: noTags, expiresAtMs: Number.NEGATIVE_INFINITY }, value, limits);
   }
 
   invalidate(keys: readonly string[], tags: readonly string[], limits: Limits): Promise<void> {

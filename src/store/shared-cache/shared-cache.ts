@@ -1,9 +1,10 @@
 /** A cache with `get` and `set` for all processes, whose keys and values stay in their memory. */
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { checkInteger, checkNumber, durationMsMax } from '../check-number.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
-import { type Invalidation, invalidationNames, textsOf } from '../local/cache.ts';
+import type { Invalidation } from '../local/cache.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
 import type { CacheState } from './cache-state.ts';
@@ -35,8 +36,9 @@ const optionNames: NamesOf<SharedCacheOptions> = { bytesMax: true, waitMs: true,
 const setOptionNames: NamesOf<SharedCacheSetOptions> = {
   ...callOptionNames,
   ttlMs: true,
-  tags: 'list',
+  tags: true,
 };
+const invalidationNames: NamesOf<Invalidation> = { keys: true, tags: true };
 
 /** A cache shared by all processes. A replaced or deleted value never returns, but any value may be missing. */
 export class SharedCache<Value, Given = Value> {
@@ -84,11 +86,12 @@ export class SharedCache<Value, Given = Value> {
    */
   async set(key: string, value: Given, options: SharedCacheSetOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
+    if (typeof options === 'string') throw wrongType('options', options, 'an object');
     checkOptions(options, setOptionNames, this.#core.isStrict);
     checkKey(key);
     const { ttlMs = durationMsMax } = options;
     checkNumber('ttlMs', ttlMs, { min: Number.NEGATIVE_INFINITY });
-    const tags = [...new Set(textsOf('a tag', options.tags))];
+    const tags = [...new Set(textsOf('tags', options.tags))];
     const expiresAtMs = this.#core.clock.wallMs() + Math.min(ttlMs, durationMsMax);
     return this.#state.set({ key, tags, expiresAtMs }, encodeValue(this.#format, value), options);
   }
@@ -104,11 +107,12 @@ export class SharedCache<Value, Given = Value> {
   /** Removes values by key or tag from all processes. @throws QuorateError like {@link SharedCache.set} */
   async invalidate(which: Invalidation, options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
+    if (typeof which !== 'object') throw wrongType('the argument', which, '{ keys, tags }');
     // An ignored `key` or `tag` would leave stale values.
     checkOptions(which, invalidationNames, true);
     checkOptions(options, callOptionNames, this.#core.isStrict);
-    const keys = [...textsOf('a key', which.keys)];
-    const tags = [...textsOf('a tag', which.tags)];
+    const keys = textsOf('keys', which.keys);
+    const tags = textsOf('tags', which.tags);
     if (keys.length + tags.length > 0) await this.#state.invalidate(keys, tags, options);
   }
 
@@ -123,6 +127,14 @@ export class SharedCache<Value, Given = Value> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkOptions(options, callOptionNames, this.#core.isStrict);
     return this.#state.clear(options);
+  }
+
+  /** @internal Like `delete()`, and returns the value that a `get()` found just before. */
+  async take(key: string, options: CallOptions): Promise<Value | undefined> {
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
+    const found = this.get(key);
+    await this.#state.delete(key, options, found);
+    return found;
   }
 
   /** @internal For adapters, which store values of their own. */
@@ -140,5 +152,20 @@ export class SharedCache<Value, Given = Value> {
 }
 
 function checkKey(key: unknown): void {
-  if (typeof key !== 'string') throw wrongValue('the key', key, 'a string');
+  if (typeof key !== 'string') throw wrongType('the key', key, 'a string');
+}
+
+/** Returns a copy, which the caller cannot change while its write waits. */
+function textsOf(name: string, given: readonly string[] | undefined): string[] {
+  if (!Array.isArray(given ?? [])) throw wrongType(name, given, 'a list');
+  return Array.from(given ?? [], (each) => {
+    if (typeof each !== 'string') throw wrongType(`one of the ${name}`, each, 'a string');
+    return each;
+  });
+}
+
+/** Quotes no key or tag, because errors are logged, and a queue stores those of its handlers. */
+function wrongType(name: string, value: unknown, wanted: string): QuorateError {
+  const text = `${name} must be ${wanted}, but has the type ${value === null ? 'null' : typeof value}`;
+  return new QuorateError('invalid-config', text, { details: { setting: name } });
 }

@@ -158,6 +158,7 @@ const classes = {
     effects: {
       set: (cache) => cache.set('a', 1),
       delete: (cache) => cache.delete('a'),
+      take: (cache) => cache.take('a', {}),
       invalidate: (cache) => cache.invalidate({ tags: ['a'] }),
       clear: (cache) => cache.clear(),
     },

@@ -134,6 +134,22 @@ describe('calls', () => {
     expect(await here.get('a')).toBe('1');
   });
 
+  it('quote no mistyped key or tag in an error', async () => {
+    const { here } = caches();
+    const calls = [
+      here.get(4711 as never),
+      here.delete(4711 as never),
+      here.set('a', '1', '4711' as never),
+      here.set('a', '1', { tags: '4711' as never }),
+      here.set('a', '1', { tags: [4711 as never] }),
+      here.invalidate('4711' as never),
+      here.invalidate({ keys: '4711' as never }),
+      here.invalidate({ keys: [4711 as never] }),
+    ];
+    const errors = calls.map((call) => rejects(call, 'invalid-config', 'has the type'));
+    for (const { message } of await Promise.all(errors)) expect(message).not.toContain('4711');
+  });
+
   it('fail clearly on plain etcd', async () => {
     const { here } = caches({}, rig('optimistic'));
     for (const call of [here.get('a'), here.set('a', '1'), here.clear()].map((each) =>
@@ -387,4 +403,12 @@ it('Keyv ignores the format, clears one namespace everywhere, and cannot iterate
     'invalid-config',
     'cache',
   );
+});
+
+it("Keyv's delete() keeps its place before a later set()", async () => {
+  const { store, here } = caches();
+  const storage = new KeyvStorage(store, { cache: here });
+  await storage.set('a', 1);
+  expect(await Promise.all([storage.delete('a'), storage.set('a', 2)])).toEqual([true, true]);
+  expect(await storage.get('a')).toBe(2);
 });
