@@ -31,15 +31,18 @@ export interface SlotMemory {
 
 /** The third element replaces the scratch memory, if that is too small. */
 export type IoRequest = readonly [name: string, args: readonly unknown[], large?: Uint8Array];
-export type IoReply = readonly [error: object | null, value?: unknown, large?: Uint8Array];
+export type IoReply = readonly [
+  error: object | null,
+  value?: unknown,
+  large?: Uint8Array | undefined,
+];
 
-/** Runs a request, unless the process exits. */
-type Perform = (request: IoRequest) => IoReply | undefined;
+type Perform = (request: IoRequest) => IoReply;
 
 export function ioProgram(load: NodeJS.Require): Perform {
   const threads: typeof import('node:worker_threads') = load('node:worker_threads');
   const fs: typeof import('node:fs') = load('node:fs');
-  const { scratch, progress, exiting }: IoSetup = threads.workerData;
+  const { scratch }: IoSetup = threads.workerData;
   const databases = new Map<number, RootDatabase<Uint8Array, Uint8Array>>();
   let addressOf: (bytes: Uint8Array) => number;
   let bytes = scratch;
@@ -95,38 +98,43 @@ export function ioProgram(load: NodeJS.Require): Perform {
     },
   };
 
-  function run([name, args, large]: IoRequest): IoReply {
+  return ([name, args, large]) => {
     bytes = large ?? scratch;
-    try {
-      const call = Object.hasOwn(calls, name)
-        ? Reflect.get(calls, name)
-        : Reflect.get(fs, `${name}Sync`);
-      return [null, call(...args), bytes];
-    } catch (error) {
-      // Cloning an error would drop its code.
-      return [{ ...Object(error), message: Object(error).message }, undefined, bytes];
-    }
-  }
-
-  return (request) => {
-    Atomics.add(progress, 0, 1);
-    const reply = Atomics.load(exiting, 0) === 0 ? run(request) : undefined;
-    Atomics.add(progress, 0, 1);
-    // Only an exit waits for this, and a notification takes a lock that all threads share.
-    if (Atomics.load(exiting, 0) !== 0) Atomics.notify(progress, 0);
-    return reply;
+    const call = Object.hasOwn(calls, name)
+      ? Reflect.get(calls, name)
+      : Reflect.get(fs, `${name}Sync`);
+    return [null, call(...args), bytes];
   };
 }
 
 /** Posts one message when it is ready, and then replies to each request. */
 export function ioLoop(load: NodeJS.Require, perform: Perform): void {
   const threads: typeof import('node:worker_threads') = load('node:worker_threads');
+  const fs: typeof import('node:fs') = load('node:fs');
   const port = threads.parentPort!;
-  const { scratch, slot }: IoSetup = threads.workerData;
+  const { scratch, progress, exiting, slot }: IoSetup = threads.workerData;
   const { order, orders, written, numbers } = slot;
+  // Cloning an error would drop its code.
+  const fieldsOf = (error: unknown) => ({ ...Object(error), message: Object(error).message });
+
+  /** Runs a call that never throws, unless the process exits. */
+  function counted<Result>(call: () => Result): Result | undefined {
+    Atomics.add(progress, 0, 1);
+    const result = Atomics.load(exiting, 0) === 0 ? call() : undefined;
+    Atomics.add(progress, 0, 1);
+    // Only an exit waits for this, and a notification takes a lock that all threads share.
+    if (Atomics.load(exiting, 0) !== 0) Atomics.notify(progress, 0);
+    return result;
+  }
 
   function serveMessage(request: IoRequest): void {
-    const reply = perform(request);
+    const reply = counted((): IoReply => {
+      try {
+        return perform(request);
+      } catch (error) {
+        return [fieldsOf(error), undefined, request[2]];
+      }
+    });
     if (reply === undefined) return;
     // This thread seldom collects garbage, so it gives large buffers away.
     const moved = [request[2], reply[1]]
@@ -140,15 +148,21 @@ export function ioLoop(load: NodeJS.Require, perform: Perform): void {
     return Atomics.exchange(order, 0, orders.none);
   }
 
-  function serveSlot(): void {
-    const reply = perform(['write', [numbers[0], numbers[1], numbers[2]]]);
-    if (reply === undefined) return;
-    if (reply[0] === null) numbers[0] = reply[1] as number;
-    else {
-      const error = Buffer.from(JSON.stringify(reply[0]));
-      scratch.set(error);
-      numbers[0] = -error.length;
+  /** It bypasses `perform` and allocates nothing, because V8 seldom optimizes this thread's code. */
+  function writeSlot(): number {
+    try {
+      return fs.writeSync(numbers[0]!, scratch, 0, numbers[1], numbers[2]);
+    } catch (error) {
+      const text = Buffer.from(JSON.stringify(fieldsOf(error)));
+      scratch.set(text);
+      return -text.length;
     }
+  }
+
+  function serveSlot(): void {
+    const result = counted(writeSlot);
+    if (result === undefined) return;
+    numbers[0] = result;
     Atomics.notify(written, 0);
   }
 
