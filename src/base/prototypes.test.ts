@@ -96,3 +96,15 @@ it('withoutAdditions() hides a new getter that throws', () => {
   });
   expect(seen).toBeUndefined();
 });
+
+it.each([
+  ['ends the checks', false],
+  ['changes nothing after an addition', true],
+])('trustPrototypes() %s', async (_, isEarly) => {
+  // A copy of the module, because the call is final.
+  const path = `./prototypes.ts?isEarly=${isEarly}`;
+  const own = await import(path);
+  if (isEarly) extended(Object.prototype, 'ttlMs', 1, own.trustPrototypes);
+  else own.trustPrototypes();
+  expect(extended(Object.prototype, 'ttlMs', 1, own.checkPrototypes)).toBe(isEarly);
+});

@@ -24,13 +24,20 @@ for (const name of standardNames) {
 export let isExtended = false;
 /** Set while only our code has run since a check that found no additions. */
 let isKnownClean = false;
+/** Set for good in a thread where only our code runs. */
+let isOwnThread = false;
+
+/** Ends the checks, which cost a fiftieth of a write. Call it only if none of the host's code can follow. */
+export function trustPrototypes(): void {
+  isOwnThread = !checkPrototypes();
+}
 
 /**
  * Looks for additions to `Object.prototype`, and returns whether there are any. {@link isolate} relies
  * on the latest check, so call this at the start of each synchronous piece of work.
  */
 export function checkPrototypes(): boolean {
-  if (isKnownClean) return false;
+  if (isKnownClean || isOwnThread) return false;
   const names = Object.getOwnPropertyNames(Object.prototype);
   // Property names are in order of creation, so a name added by the host comes last.
   isExtended = names.length > standardNames.size || !standardNames.has(names[names.length - 1]!);

@@ -1,5 +1,6 @@
 /** The entry point of the worker thread that `openStore({ thread: true })` starts. */
 
+import { trustPrototypes } from '../base/prototypes.ts';
 import { serveConsoles } from '../console/console-host.ts';
 import { readConsolePage as readPage } from '../platform/http/console-page.ts';
 import { leavePool } from '../platform/io/leave-pool.ts';
@@ -10,6 +11,8 @@ import { hostMember } from '../store/thread/member-host.ts';
 
 const parent = parentThread();
 if (parent !== undefined) {
+  // The application's preloads are kept out of this thread, and its callbacks run on its own.
+  trustPrototypes();
   void leavePool(parentBoard());
   keepMallocTrimmed();
   hostMember(parent, nodePorts, (channel, backend, instance) =>
