@@ -6,15 +6,35 @@
  * Keep them out of hot code: V8 compiles a function that has read a resizable buffer less well from then on.
  */
 
-export function freeableBytes(length: number): Uint8Array {
-  return new Uint8Array(new ArrayBuffer(length, { maxByteLength: length }), 0, length);
-}
-
 export function isFreeable({ buffer }: Uint8Array): boolean {
   return buffer instanceof ArrayBuffer && buffer.resizable;
 }
 
-/** Empties every view of the buffer, if it is freeable. */
-export function freeBytes(bytes: Uint8Array): void {
-  if (isFreeable(bytes)) (bytes.buffer as ArrayBuffer).resize(0);
+/**
+ * Uses a freed buffer again, because V8 counts each new one towards its next full collection, even
+ * once it is empty. The pool holds as many as were in use at once, and those take no memory.
+ */
+export class FreeablePool {
+  readonly #bytesMax: number;
+  readonly #freed: ArrayBuffer[] = [];
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Beyond the pool's maximum, the bytes are ordinary ones. */
+  take(length: number): Uint8Array {
+    if (length > this.#bytesMax) return new Uint8Array(length);
+    const buffer = this.#freed.pop() ?? new ArrayBuffer(length, { maxByteLength: this.#bytesMax });
+    buffer.resize(length);
+    return new Uint8Array(buffer, 0, length);
+  }
+
+  /** No view of the buffer may be read afterwards, because it will show other bytes. */
+  free(bytes: Uint8Array): void {
+    if (!isFreeable(bytes)) return;
+    const buffer = bytes.buffer as ArrayBuffer;
+    buffer.resize(0);
+    this.#freed.push(buffer);
+  }
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { freeableBytes } from './freeable-bytes.ts';
+import { FreeablePool } from './freeable-bytes.ts';
 import { viewOf, xxhash32, xxhash32Of, xxhash32OfResizable } from './xxhash32.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -44,7 +44,7 @@ test('a flipped bit changes the hash', () => {
 test.each([0, 1, 15, 16, 17, 16_383, 16_384, 16_385, 16_400, 32_768, 100_003])(
   'a resizable buffer of %i bytes has the hash of its copy',
   (length) => {
-    const content = freeableBytes(length + 3).subarray(3);
+    const content = new FreeablePool(2 ** 20).take(length + 3).subarray(3);
     for (let at = 0; at < length; at++) content[at] = Math.imul(at + 1, 0x9e3779b1) >>> 24;
     expect(xxhash32OfResizable(content)).toBe(xxhash32Of(content.slice()));
   },

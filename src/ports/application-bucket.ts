@@ -37,13 +37,13 @@ export function adaptBucket(given: Bucket): port.Bucket {
     get: async (key, options) => (await send(options, (own) => given.get(key, own))) ?? undefined,
     put: (key, bytes, options) => send(options, (own) => given.put(key, keepable(bytes), own)),
     swap: async (key, bytes, expected, options) =>
-      (await send(options, (own) => given.swap(key, bytes, expected, own))) ?? undefined,
+      (await send(options, (own) => given.swap(key, keepable(bytes), expected, own))) ?? undefined,
     list,
     delete: (key, options) => send(options, (own) => given.delete(key, own)),
   };
 }
 
-/** An application may keep `bytes.buffer`, but a snapshot's part is a view of memory that is freed. */
+/** An application may keep `bytes.buffer`, but an object of the backup is a view of memory that is freed. */
 function keepable(bytes: Uint8Array): Uint8Array {
   const fillsBuffer = bytes.length === bytes.buffer.byteLength;
   return fillsBuffer && !isFreeable(bytes) ? bytes : new Uint8Array(bytes);

@@ -33,7 +33,8 @@ export interface Bucket<Signal = CancelSignal> {
   put(key: string, bytes: Uint8Array, options?: BucketRequestOptions<Signal>): Promise<void>;
   /**
    * Writes an object atomically if it has the `expected` version, or, for undefined, if it does not
-   * exist. Resolves to the new version, or to undefined if the condition does not hold.
+   * exist. Resolves to the new version, or to undefined if the condition does not hold. `bytes` may be
+   * freed once it resolves to a version.
    */
   swap(
     key: string,

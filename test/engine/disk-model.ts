@@ -146,7 +146,9 @@ export class DiskModel {
         return this.#file(task.path).seen.slice();
       case 'read': {
         const { seen } = this.#file(task.path);
-        return seen.slice(task.position, task.position + task.lengthBytes);
+        const bytes = seen.slice(task.position, task.position + task.lengthBytes);
+        task.into?.set(bytes);
+        return task.into?.subarray(0, bytes.length) ?? bytes;
       }
       case 'write-atomically': {
         const content = PagedBytes.from(task.content);

@@ -100,13 +100,15 @@ export function backupChecksum(head: Uint8Array, content: Uint8Array, before: nu
   return crc32c(content, 0, content.length, crc32c(head, 0, 5, before));
 }
 
-/** Encodes a frame and returns it with its checksum. */
+/** Encodes a frame and returns it with its checksum. @param into memory that is large enough for it */
 export function encodeBackupFrame(
   kind: BackupKind,
   content: Uint8Array,
   before: number,
+  into?: Uint8Array,
 ): { readonly bytes: Uint8Array; readonly checksum: number } {
-  const bytes = new Uint8Array(backupFrameHeaderBytes + content.length);
+  const length = backupFrameHeaderBytes + content.length;
+  const bytes = into?.subarray(0, length) ?? new Uint8Array(length);
   bytes[0] = backupKinds.indexOf(kind);
   writeUint32(bytes, 1, content.length);
   const checksum = backupChecksum(bytes, content, before);

@@ -9,20 +9,24 @@ import {
   type BackupKind,
   backupCutBytes,
   backupFormat,
+  backupFrameHeaderBytes,
   type ContentKind,
   encodeBackupFrame,
 } from './backup-format.ts';
 
 export class BackupWriter {
   readonly #sum: Sha256;
+  readonly #memory: Uint8Array | undefined;
   #checksum = 0;
   #groups = 0;
   #totals: Record<ContentKind, number> | undefined;
   /** The backup's hex digest. Set by {@link end}. */
   sha256 = '';
 
-  constructor(sum: Sha256) {
+  /** @param reusesMemory whether a frame of content may overwrite the previous one */
+  constructor(sum: Sha256, reusesMemory = false) {
     this.#sum = sum;
+    if (reusesMemory) this.#memory = new Uint8Array(backupFrameHeaderBytes + backupCutBytes);
   }
 
   begin(head: BackupHead): Uint8Array {
@@ -40,7 +44,7 @@ export class BackupWriter {
     assert(this.#totals !== undefined, 'backup data was written outside a group');
     this.#totals[kind] += bytes.length;
     for (let at = 0; at < bytes.length; at += backupCutBytes) {
-      yield this.#frame(kind, bytes.subarray(at, at + backupCutBytes));
+      yield this.#frame(kind, bytes.subarray(at, at + backupCutBytes), this.#memory);
     }
   }
 
@@ -63,8 +67,8 @@ export class BackupWriter {
     return this.#frame(kind, encodeJson(value));
   }
 
-  #frame(kind: BackupKind, content: Uint8Array): Uint8Array {
-    const { bytes, checksum } = encodeBackupFrame(kind, content, this.#checksum);
+  #frame(kind: BackupKind, content: Uint8Array, into?: Uint8Array): Uint8Array {
+    const { bytes, checksum } = encodeBackupFrame(kind, content, this.#checksum, into);
     this.#checksum = checksum;
     this.#sum.update(bytes);
     return bytes;

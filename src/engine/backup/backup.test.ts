@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { crypto } from '../../../test/backup/crypto.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
-import { type BackupKind, encodeBackupFrame } from './backup-format.ts';
+import { type BackupKind, backupCutBytes, encodeBackupFrame } from './backup-format.ts';
 import { type BackupFrame, BackupReader } from './backup-reader.ts';
 import { BackupWriter } from './backup-writer.ts';
 
@@ -147,4 +147,19 @@ describe('a backup', () => {
       );
     }
   });
+});
+
+it('a writer that reuses its memory writes the same frames', () => {
+  const content = Uint8Array.from({ length: backupCutBytes + 9 }, (_, at) => at % 251);
+  const [fresh, reused] = [false, true].map((reusesMemory) => {
+    const writer = new BackupWriter(crypto.createSha256(), reusesMemory);
+    writer.group({ name: 'one', id: 1, index: 5, term: 2, source: 'machine' });
+    const buffers = new Set<ArrayBufferLike>();
+    const frames = Array.from(writer.content('chunk', content), (frame) => {
+      buffers.add(frame.buffer);
+      return Buffer.from(frame).toString('base64');
+    });
+    return { frames, buffers: buffers.size };
+  });
+  expect([fresh!.buffers, reused]).toEqual([2, { frames: fresh!.frames, buffers: 1 }]);
 });

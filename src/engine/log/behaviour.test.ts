@@ -184,6 +184,30 @@ describe('the entry cache', () => {
     expect(sameEntries(allEntries(one, model, 0), entries)).toBe(true);
   });
 
+  it('reads into the memory of borrowed entries again, unless another reader has had them', () => {
+    const model = new DiskModel();
+    const one = opened(model, { segmentBytes: 2 ** 21, reserveBytes: 0 });
+    const group = one.log.openGroup(0);
+    const entries = entriesOf(0, 1, 5, 1, 200_000);
+    one.log.append({ group: 0, entries });
+    one.log.flush();
+    model.settle(one.disk);
+    group.release(5);
+    const borrow = (index: number) => {
+      expect(group.entries(index, index + 1, 1, true)).toBeUndefined();
+      model.settle(one.disk);
+      const read = group.entries(index, index + 1, 1, true)!;
+      expect(sameEntries(read, [entries[index - 1]!])).toBe(true);
+      return read[0]!.data.buffer;
+    };
+    const first = borrow(1);
+    expect(borrow(2) === first).toBe(true);
+    const kept = group.entries(2, 3, 1)!;
+    const third = borrow(3);
+    expect(borrow(5) === third).toBe(true);
+    expect(sameEntries(kept, [entries[1]!])).toBe(true);
+  });
+
   it('never evicts entries that are not durable, whatever the limit', () => {
     const model = new DiskModel();
     const { log } = opened(model, { ...tight, cacheBytesMax: 0 });

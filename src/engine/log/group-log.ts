@@ -35,8 +35,11 @@ import type { Ticket } from './log-write.ts';
  * How many entries stay cached after `release`, because the next leader may have to resend them.
  */
 const keptInMemory = 256;
-/** Large entries are cheap to read again, and would stay in the host's memory until the next writes. */
-export const keptInMemoryBytes = 2 ** 20;
+/**
+ * Large entries are cheap to read again. Kept, they would outlive V8's young generation, which costs a
+ * full collection for every few megabytes.
+ */
+export const keptInMemoryBytes = 2 ** 16;
 /** Limits the entries retained for a backup, because the location of each stays in memory. */
 const neededEntriesMax = 1_000_000;
 
@@ -46,7 +49,7 @@ export interface GroupHost {
   /**
    * Returns entries that include `from` if they were already read from disk, or starts the read.
    */
-  readBack(group: GroupLog, from: number): readonly Entry[] | undefined;
+  readBack(group: GroupLog, from: number, borrows: boolean): readonly Entry[] | undefined;
   /** Reports that the group's compaction point has moved, which the next batch must record. */
   changed(group: GroupLog): void;
 }
@@ -124,7 +127,13 @@ export class GroupLog implements LogStorage, CachedEntries {
     return { index, term: this.term(index) };
   }
 
-  entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined {
+  /** @param borrows whether the entries' data may be overwritten after this turn */
+  entries(
+    from: number,
+    to: number,
+    bytesMax: number,
+    borrows = false,
+  ): readonly Entry[] | undefined {
     const { lastIndex } = this.places;
     assert(
       this.base.index < from && from <= to && to <= lastIndex + 1,
@@ -134,7 +143,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     const start = from - this.cacheFirst();
     if (start >= 0)
       return limitedEntries(this.#cache, this.#cacheHead + start, to - from, bytesMax);
-    const read = this.#host.readBack(this, from);
+    const read = this.#host.readBack(this, from, borrows);
     if (read === undefined) return undefined;
     return limitedEntries(read, from - read[0]!.index, to - from, bytesMax);
   }

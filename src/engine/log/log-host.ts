@@ -23,8 +23,8 @@ export class LogHost implements GroupHost {
     this.fetched = this.#readBack.fetched;
   }
 
-  readBack(group: GroupLog, from: number): readonly Entry[] | undefined {
-    return this.#readBack.find(group, from);
+  readBack(group: GroupLog, from: number, borrows: boolean): readonly Entry[] | undefined {
+    return this.#readBack.find(group, from, borrows);
   }
 
   beginMove(group: GroupLog): void {

@@ -4,6 +4,9 @@
  *
  * Each entry is verified against the checksum held in memory since it was written or recovered, so
  * corruption is reported here at the latest.
+ *
+ * A backup reads the whole log again, and new buffers for that would cost a full garbage collection
+ * each second. So it only borrows entries, and a window that nobody else has seen is read into again.
  */
 
 import { QuorateError } from '../../base/errors.ts';
@@ -29,6 +32,9 @@ interface Window {
   readonly entries: readonly Entry[];
   readonly bytes: number;
   readonly cuts: number;
+  /** Whether only borrowers have asked for it. */
+  isLent: boolean;
+  readonly memory: Uint8Array | undefined;
 }
 
 /** One read: a group's entries `from` … `to − 1`, in one byte range of one segment. */
@@ -49,6 +55,8 @@ export class ReadBack {
   /** The cached ranges of entries that were read from disk, newest last. */
   #windows: Window[] = [];
   #bytes = 0;
+  /** The memory of a dropped window, for the next large read of a borrower. */
+  #spare: Uint8Array | undefined;
   /** The reads in flight, by group and first index. */
   readonly #reading = new Map<string, Stretch>();
   /** Groups whose read was rejected because too many were in flight. */
@@ -66,8 +74,11 @@ export class ReadBack {
     this.#failed = failed;
   }
 
-  /** Returns a cached window that contains entry `from`. Otherwise starts reading one. */
-  find(group: GroupLog, from: number): readonly Entry[] | undefined {
+  /**
+   * Returns a cached window that contains entry `from`. Otherwise starts reading one.
+   * @param borrows whether the caller is done with the entries by the end of this turn
+   */
+  find(group: GroupLog, from: number, borrows: boolean): readonly Entry[] | undefined {
     const at = this.#windows.findIndex(
       ({ group: owner, entries, cuts }) =>
         owner === group &&
@@ -77,11 +88,12 @@ export class ReadBack {
     );
     if (at === -1) {
       this.#dropUsed(group, from);
-      this.#read(group, from);
+      this.#read(group, from, borrows);
       return undefined;
     }
     const [window] = this.#windows.splice(at, 1);
     this.#windows.push(window!);
+    window!.isLent &&= borrows;
     return window!.entries;
   }
 
@@ -97,16 +109,18 @@ export class ReadBack {
     this.#moving.clear();
   }
 
-  /** Drops the window that ends just before `from`, which a sequential reader has finished with. */
+  /** Drops the windows that a sequential reader at `from` has finished with. */
   #dropUsed(group: GroupLog, from: number): void {
-    this.#windows = this.#windows.filter(({ group: owner, entries, bytes }) => {
-      const used = owner === group && entries[0]!.index + entries.length === from;
-      if (used) this.#bytes -= bytes;
-      return !used;
+    this.#windows = this.#windows.filter(({ group: owner, entries, bytes, isLent, memory }) => {
+      const end = entries[0]!.index + entries.length;
+      const isUsed = owner === group && (isLent ? end <= from : end === from);
+      if (isUsed) this.#bytes -= bytes;
+      if (isUsed && isLent) this.#spare ??= memory;
+      return !isUsed;
     });
   }
 
-  #read(group: GroupLog, from: number): void {
+  #read(group: GroupLog, from: number, isLent: boolean): void {
     if (this.#moving.has(group)) return void this.#moving.set(group, true);
     const key = `${group.id}/${from}`;
     if (this.#reading.has(key)) return;
@@ -118,16 +132,29 @@ export class ReadBack {
     this.#reading.set(key, stretch);
     const { segment, position, lengthBytes } = stretch;
     const path = segmentPath(segment);
-    this.#disk.bytes({ type: 'read', path, position, lengthBytes }, (result) => {
+    const into = isLent ? this.#memoryFor(lengthBytes) : undefined;
+    this.#disk.bytes({ type: 'read', path, position, lengthBytes, into }, (result) => {
       this.#reading.delete(key);
-      this.#arrived(stretch, result);
+      this.#arrived(stretch, result, { isLent, memory: into });
       this.fetched.add(group);
       for (const refused of this.#rejected) this.fetched.add(refused);
       this.#rejected.clear();
     });
   }
 
-  #arrived(stretch: Stretch, result: Uint8Array | QuorateError): void {
+  /** A small window gets none, because the cache counts only the size of its entries. */
+  #memoryFor(lengthBytes: number): Uint8Array | undefined {
+    if (lengthBytes > windowBytesMax || 2 * lengthBytes < windowBytesMax) return undefined;
+    const memory = this.#spare ?? new Uint8Array(windowBytesMax);
+    this.#spare = undefined;
+    return memory;
+  }
+
+  #arrived(
+    stretch: Stretch,
+    result: Uint8Array | QuorateError,
+    use: Pick<Window, 'isLent' | 'memory'>,
+  ): void {
     const { group, from, cuts } = stretch;
     // The entries were overwritten or compacted meanwhile, and their segment may be deleted.
     if (cuts !== group.cuts || from <= group.base.index) return;
@@ -138,7 +165,7 @@ export class ReadBack {
     if (entries.length === 0) return;
     let bytes = 0;
     for (const entry of entries) bytes += cachedBytes(entry);
-    this.#windows.push({ group, entries, bytes, cuts });
+    this.#windows.push({ group, entries, bytes, cuts, ...use });
     this.#bytes += bytes;
     while (this.#bytes > this.#bytesMax && this.#windows.length > 1) {
       this.#bytes -= this.#windows.shift()!.bytes;

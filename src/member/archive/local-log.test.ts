@@ -89,7 +89,7 @@ test('entries come in batches, and the disk is polled at growing intervals', asy
   expect([fake.wake.mock.calls.length, nextTurn.mock.calls.length, read.mock.lastCall]).toEqual([
     8,
     1,
-    [8, 9, 2 ** 18],
+    [8, 9, 2 ** 18, true],
   ]);
 });
 

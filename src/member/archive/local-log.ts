@@ -47,7 +47,7 @@ export function notOpenError(name: string): QuorateError {
   return new QuorateError('unknown-group', text, { details: { group: name } });
 }
 
-/** Yields the applied entries after `after` and up to `upTo`, one batch per turn. */
+/** Yields the applied entries after `after` and up to `upTo`, one batch per turn, valid in that turn. */
 export async function* appliedEntries(
   { member, objects }: { readonly member: Member; readonly objects: Objects },
   { record, replica, log }: LocalGroup,
@@ -61,7 +61,7 @@ export async function* appliedEntries(
       const text = `the log of group ${record.name} no longer has entry ${index + 1}`;
       throw new QuorateError('changes-compacted', text);
     }
-    const entries = log.entries(index + 1, upTo + 1, readBytesMax);
+    const entries = log.entries(index + 1, upTo + 1, readBytesMax, true);
     if (entries === undefined) {
       // The disk read starts in the member's next turn.
       member.wake();

@@ -1,5 +1,4 @@
 /** Snapshots: uploading their parts, and the JSON manifest that completes them. */
-import { freeableBytes } from '../../base/freeable-bytes.ts';
 import { hexOf } from '../../base/hex.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
@@ -37,8 +36,6 @@ export interface Snapshot extends SnapshotName, Manifest {
 }
 
 const partBytes = 4 * 2 ** 20;
-/** A part is encoded in its own buffer, because a copy would stay in memory until a full collection. */
-const bufferBytes = partBytes + 4 * 2 ** 10;
 const uploadsAtOnce = 3;
 
 /** Names the upload of a new snapshot, whose state is captured after segment `head` was written. */
@@ -47,7 +44,7 @@ export function newUpload({ archive }: Objects, head: SegmentHead): string {
   return uploadName(head.sequence + 1, clock.wallMs(), hexOf(crypto.randomBytes(6)));
 }
 
-/** Stores a stream in parts, with a few requests in flight. */
+/** Stores a stream in parts, with a few requests in flight. Each chunk is copied before the next is read. */
 export async function uploadParts(
   parent: Objects,
   upload: string,
@@ -55,7 +52,7 @@ export async function uploadParts(
 ): Promise<Pick<Manifest, 'parts' | 'sizeBytes'>> {
   const { objects, end } = parent.scope();
   const pending: Promise<void>[] = [];
-  let buffer = freeableBytes(bufferBytes);
+  let buffer = objects.buffer(partBytes);
   let length = 0;
   let parts = 0;
   let sizeBytes = 0;
@@ -73,7 +70,7 @@ export async function uploadParts(
         if (length === partBytes) {
           send();
           if (pending.length >= uploadsAtOnce) await pending.shift();
-          buffer = freeableBytes(bufferBytes);
+          buffer = objects.buffer(partBytes);
           length = 0;
         }
         const piece = bytes.subarray(at, at + partBytes - length);

@@ -4,6 +4,7 @@ import { cases, hang, test } from '../../../test/cluster/unit/rig.ts';
 import { partKey } from './archive.ts';
 import { uploadParts } from './manifest.ts';
 import { Objects, prefetched } from './objects.ts';
+import { createSegment, emptyHead, readSegment } from './segment.ts';
 
 const byte = Uint8Array.of(1);
 const timeoutOf = (error: unknown) =>
@@ -113,6 +114,34 @@ test('a part is freed once it is stored, unless an earlier attempt may still rea
   put.mockImplementationOnce(() => new Promise(() => {}));
   await uploadParts(objects, 'v', stream());
   expect(put.mock.calls[1]![1].length).toBeGreaterThan(3);
+});
+
+test('parts and segments use one buffer in turn, except one that a request may still read', async (rig) => {
+  const archive = rig.archive();
+  const put = vi.spyOn(archive.bucket, 'put');
+  const swap = vi.spyOn(archive.bucket, 'swap');
+  const objects = new Objects(archive);
+  const entries = Uint8Array.of(1, 2, 3);
+  const bufferOf = async (sequence: number) => {
+    await createSegment(objects, { ...emptyHead, sequence }, [
+      { name: 'g', firstIndex: 1, entries },
+    ]);
+    return swap.mock.lastCall![1].buffer;
+  };
+  async function* stream() {
+    yield entries;
+  }
+  await uploadParts(objects, 'u', stream());
+  const first = put.mock.lastCall![1].buffer;
+  expect(await bufferOf(1)).toBe(first);
+  expect(first.byteLength).toBe(0);
+  expect((await readSegment(objects, 1)).runs.get('g')!.entries).toEqual(entries);
+
+  const refused = await bufferOf(1);
+  swap.mockImplementationOnce(hang);
+  const retried = await bufferOf(2);
+  expect(new Set([refused, retried, await bufferOf(3)]).size).toBe(3);
+  expect(Math.min(refused.byteLength, retried.byteLength)).toBeGreaterThan(0);
 });
 
 test('the shared checksum code reads no resizable buffer, which would slow it down for good', async (rig) => {

@@ -5,7 +5,7 @@
 
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { freeBytes } from '../../base/freeable-bytes.ts';
+import { FreeablePool } from '../../base/freeable-bytes.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketRequestOptions } from '../../ports/bucket.ts';
@@ -35,6 +35,10 @@ const largeUpload = { bytesMin: 2 ** 19, firstTimeoutMs: 10_000 };
 const retryDelaysMs = [50, 200, 500, 1000];
 const patientDelaysMs = [...retryDelaysMs, 1000, 2000, 2000, 4000, 4000];
 const deletesAtOnce = 8;
+/** Every bucket stores objects of this size. */
+const objectBytesMax = 16 * 2 ** 20;
+/** More than an object's envelope takes; see object-format.ts. */
+const envelopeBytes = 4 * 2 ** 10;
 
 export class Objects {
   readonly archive: Archive;
@@ -43,6 +47,8 @@ export class Objects {
   readsInBulk = false;
   /** How long the latest large upload took. Shared with every {@link scope}. */
   #largeUpload = { tookMs: 0 };
+  /** Shared with every {@link scope}. */
+  #buffers = new FreeablePool(objectBytesMax);
   readonly #root: string;
   readonly #onFailure: (error: unknown) => void;
 
@@ -66,6 +72,7 @@ export class Objects {
     };
     const objects = new Objects(this.archive, controller, this.#onFailure);
     objects.#largeUpload = this.#largeUpload;
+    objects.#buffers = this.#buffers;
     return { objects, end };
   }
 
@@ -86,27 +93,42 @@ export class Objects {
     return parsed(path, () => decode(opened));
   }
 
-  /** @param into as in {@link encodeObject}. It is freed afterwards, if it is freeable. */
+  /** Memory in which content of this size is collected and then encoded, as the `into` of a write. */
+  buffer(contentBytes: number): Uint8Array {
+    return this.#buffers.take(contentBytes + envelopeBytes);
+  }
+
+  /** @param into as in {@link encodeObject}. It is freed afterwards, if it is from {@link buffer}. */
   async put(key: string, content: Uint8Array, into?: Uint8Array): Promise<void> {
+    await this.#write(key, content, into, async (path, bytes, options) => {
+      await this.archive.bucket.put(path, bytes, options);
+      return true;
+    });
+  }
+
+  /** Like {@link put}, but returns false if the object exists, which an earlier attempt may cause. */
+  create(key: string, content: Uint8Array, into?: Uint8Array): Promise<boolean> {
+    return this.#write(key, content, into, async (path, bytes, options) => {
+      return (await this.archive.bucket.swap(path, bytes, undefined, options)) !== undefined;
+    });
+  }
+
+  async #write(
+    key: string,
+    content: Uint8Array,
+    into: Uint8Array | undefined,
+    send: (path: string, bytes: Uint8Array, options: BucketRequestOptions) => Promise<boolean>,
+  ): Promise<boolean> {
     const path = this.#root + key;
     const bytes = await encodeObject(this.archive, path, content, into);
     let attempts = 0;
-    await this.#upload(path, bytes, (options) => {
+    const isWritten = await this.#upload(path, bytes, (options) => {
       attempts++;
-      return this.archive.bucket.put(path, bytes, options);
+      return send(path, bytes, options);
     });
-    // An attempt that timed out may still be reading the bytes, and would store a truncated object.
-    if (into !== undefined && attempts === 1) freeBytes(into);
-  }
-
-  /** Returns false if the object exists, which may be the result of an earlier attempt. */
-  async create(key: string, content: Uint8Array): Promise<boolean> {
-    const path = this.#root + key;
-    const bytes = await encodeObject(this.archive, path, content);
-    const version = await this.#upload(path, bytes, (options) =>
-      this.archive.bucket.swap(path, bytes, undefined, options),
-    );
-    return version !== undefined;
+    // An attempt that timed out or was refused may still be reading the bytes.
+    if (into !== undefined && isWritten && attempts === 1) this.#buffers.free(into);
+    return isWritten;
   }
 
   async list(prefix: string): Promise<readonly string[]> {

@@ -138,7 +138,7 @@ export function createSegment(
   head: SegmentHead,
   runs: readonly Run[] = [],
 ): Promise<boolean> {
-  const writer = new ByteWriter(runs.reduce((sum, run) => sum + run.entries.length + 64, 1024));
+  const writer = new ByteWriter();
   writer.number(head.clusterId).number(head.formerClusters.length);
   for (const clusterId of head.formerClusters) writer.number(clusterId);
   writer.number(head.groupsVersion).text(head.snapshot);
@@ -149,8 +149,18 @@ export function createSegment(
     writer.number(track.commandIndex).number(track.commandSum).number(track.changedMs);
   }
   writer.number(runs.length);
-  for (const run of runs) writer.text(run.name).number(run.firstIndex).bytes(run.entries);
-  return objects.create(segmentKey(head.sequence), writer.finish());
+  const pieces = [writer.finish()];
+  for (const { name, firstIndex, entries } of runs) {
+    const start = new ByteWriter().text(name).number(firstIndex).number(entries.length);
+    pieces.push(start.finish(), entries);
+  }
+  const buffer = objects.buffer(pieces.reduce((sum, { length }) => sum + length, 0));
+  let end = 0;
+  for (const piece of pieces) {
+    buffer.set(piece, end);
+    end += piece.length;
+  }
+  return objects.create(segmentKey(head.sequence), buffer.subarray(0, end), buffer);
 }
 
 /** @throws QuorateError `backup-damaged` if it is missing or corrupt, or as `decodeObject` */

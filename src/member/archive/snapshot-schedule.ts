@@ -85,6 +85,7 @@ export async function uploadSnapshot(
   const { signal } = objects;
   const backup = member.backup({ consistency: 'local', ...(signal && { signal }) });
   if (backup.missing[0] !== undefined) throw notOpenError(backup.missing[0]);
+  backup.reusesMemory = true;
   const tracks = new Map(head.tracks.map((track) => [track.name, track]));
   const groups: SnapshotGroup[] = [];
   let capturedMs = member.wallMs();

@@ -102,6 +102,8 @@ export class Uploader {
   #retry = { atMs: 0, failures: 0 };
   #damagedKey = '';
   #favoursLog = false;
+  /** Collects a segment's entries. It is kept while rounds are large. */
+  #writer = new ByteWriter();
 
   constructor(host: UploaderHost) {
     this.#host = host;
@@ -121,9 +123,12 @@ export class Uploader {
     this.#view = undefined;
     const uploaded = this.#uploaded;
     const round = await this.#compare(view, isFinal || uploaded !== undefined);
+    const costBefore = view.head.totalCost;
     const isWritten =
       (!round.isDue || (await this.#append(view, round))) &&
       (uploaded === undefined || (await this.#complete(view, uploaded)));
+    const isOversized = this.#writer.capacity > 16 * (view.head.totalCost - costBefore);
+    if (isOversized) this.#writer = new ByteWriter();
     if (!isWritten) {
       this.#host.logger.debug({}, 'another write extended the backup; reading it again');
       return undefined;
@@ -296,22 +301,21 @@ export class Uploader {
    */
   async #gather({ tracks, continued }: Round) {
     const runs: Run[] = [];
-    let bytes = 0;
+    const writer = this.#writer.clear();
     for (const [name, group] of continued) {
       const { index } = tracks.get(name)!;
       if (index >= group.upTo) continue;
-      const writer = new ByteWriter();
+      const start = writer.length;
       for await (const entries of appliedEntries(this.#host, group, index, group.upTo)) {
         for (const entry of entries) writeEntry(writer, entry);
         tracks.set(name, advanced(tracks.get(name)!, entries));
-        if (bytes + writer.length >= segmentBytes) break;
+        if (writer.length >= segmentBytes) break;
       }
-      runs.push({ name, firstIndex: index + 1, entries: writer.finish() });
-      bytes += writer.length;
-      if (bytes >= segmentBytes) break;
+      runs.push({ name, firstIndex: index + 1, entries: writer.finish().subarray(start) });
+      if (writer.length >= segmentBytes) break;
     }
     const isLast = [...continued].every(([name, { upTo }]) => tracks.get(name)!.index >= upTo);
-    return { runs, bytes, isLast };
+    return { runs, bytes: writer.length, isLast };
   }
 
   async #write(

@@ -171,7 +171,7 @@ export class Backups {
   /** Streams a complete backup: the header, each group in sequence, and the trailer. */
   async *stream(backup: BackupParts): AsyncGenerator<Uint8Array, void> {
     const host = this.#host;
-    const writer = new BackupWriter(this.#ports.crypto.createSha256());
+    const writer = new BackupWriter(this.#ports.crypto.createSha256(), backup.reusesMemory);
     const { engine, id: memberId } = host;
     const head: BackupHead = {
       clusterId: engine.clusterId,
@@ -218,6 +218,7 @@ export class Backups {
 /** The groups to stream, and progress callbacks. */
 export interface BackupParts {
   readonly takes: readonly (() => Promise<BackupIterator>)[];
+  readonly reusesMemory: boolean;
   began(head: BackupGroup): void;
   ended(end: BackupEnd): void;
 }
@@ -235,6 +236,8 @@ export class Backup implements AsyncIterable<Uint8Array> {
   #sha256: string | undefined;
   /** Groups that are omitted because they are not open on the member that takes the backup. */
   readonly missing: readonly string[];
+  /** @internal Set before iterating by a reader that is done with each chunk when it asks for the next. */
+  reusesMemory = false;
 
   /**
    * Use `Group.backup` or `Member.backup`.
@@ -279,6 +282,7 @@ export class Backup implements AsyncIterable<Uint8Array> {
     const first = this.#first?.head;
     return this.#backups.stream({
       takes: this.#takes,
+      reusesMemory: this.reusesMemory,
       began: (head) => {
         if (head !== first) this.#groups.push(head);
       },
