@@ -4,25 +4,18 @@
  *
  * The caller must validate first: nothing here rejects a request.
  */
+
 import { assert } from '../base/assert.ts';
-import { crc32c } from '../base/crc32c.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
+import type { Heads } from './heads.ts';
+import { entryAfter, entryOf, writeRecord } from './key-change.ts';
 import type { KeyCounts } from './key-counts.ts';
 import { findPlace, type KeyIndex } from './key-index.ts';
 import type { KeyPages } from './key-pages.ts';
 import { type Revision, revisionKey } from './layout.ts';
 import type { Leases } from './leases.ts';
 import type { WriteMetadata } from './metadata.ts';
-import {
-  decodeEntry,
-  decodeRecord,
-  encodeRecord,
-  type IndexEntry,
-  isLive,
-  type Jump,
-  type KeyState,
-  recordJump,
-} from './record.ts';
+import { decodeRecord, type IndexEntry, isLive, type KeyState } from './record.ts';
 import type { KeyEvent, KeyValue } from './request.ts';
 import { keyValue, recordAt } from './states.ts';
 
@@ -30,6 +23,8 @@ import { keyValue, recordAt } from './states.ts';
 export interface ModelParts {
   readonly storage: StoreEditor;
   readonly metadata: WriteMetadata;
+  /** Undefined in a staged write, whose entries must not be visible yet. */
+  readonly heads: Heads | undefined;
   readonly index: KeyIndex;
   readonly counts: KeyCounts;
   readonly leases: Leases;
@@ -75,7 +70,7 @@ export class KeyWriter {
 
   /** The key's index entry, if the key exists. */
   live(key: Uint8Array): IndexEntry | undefined {
-    const entry = entryOf(this.#parts, key);
+    const entry = entryOf(this.#parts, key, this.#parts.heads?.nameOf(key));
     return entry === undefined || entry.deleted ? undefined : entry;
   }
 
@@ -86,9 +81,9 @@ export class KeyWriter {
 
   /** @param createRevision used if the key is new */
   put(key: Uint8Array, value: Uint8Array, lease: bigint, createRevision = this.#main): void {
-    const { counts, leases, storage } = this.#parts;
-    const found = findPlace(storage, key);
-    const entry = found && entryAt(this.#parts, found);
+    const { counts, leases, heads } = this.#parts;
+    const name = heads?.nameOf(key);
+    const entry = entryOf(this.#parts, key, name);
     const before = entry === undefined || entry.deleted ? undefined : entry;
     const state: KeyState = {
       deleted: false,
@@ -96,158 +91,51 @@ export class KeyWriter {
       version: (before?.version ?? 0) + 1,
       lease,
     };
-    const place = this.#write(key, value, state, entry, found);
-    if (before !== undefined && before.lease !== 0n && before.lease !== lease) {
-      leases.detach(before.lease, place);
+    this.#write(key, name, value, state, entry);
+    const leaseBefore = before?.lease ?? 0n;
+    if (leaseBefore !== lease) {
+      const place = findPlace(this.#parts.storage, key)!;
+      if (leaseBefore !== 0n) leases.detach(leaseBefore, place);
+      if (lease !== 0n) leases.attach(lease, key, place);
     }
-    if (lease !== 0n && before?.lease !== lease) leases.attach(lease, key, place);
     if (before === undefined) counts.added(key);
   }
 
   /** Deletes a key, which must exist. */
   remove(key: Uint8Array): void {
-    const place = findPlace(this.#parts.storage, key);
-    const entry = place && entryAt(this.#parts, place);
-    assert(entry?.deleted === false, 'attempted to delete a key that does not exist');
-    this.removeFound({ key, place: place!, entry });
+    const entry = this.live(key);
+    assert(entry !== undefined, 'attempted to delete a key that does not exist');
+    this.removeFound({ key, place: findPlace(this.#parts.storage, key)!, entry });
   }
 
   /** Like {@link remove}, for a key that was just looked up. */
   removeFound({ key, place, entry }: FoundKey): void {
-    this.#write(key, nothing, deletedState, entry, place);
+    this.#write(key, this.#parts.heads?.nameOf(key), nothing, deletedState, entry, place);
     if (entry.lease !== 0n) this.#parts.leases.detach(entry.lease, place);
     this.#parts.counts.removed(key);
   }
 
+  /** @param name of the key's head, if it may have one */
   #write(
     key: Uint8Array,
+    name: string | undefined,
     value: Uint8Array,
     state: KeyState,
     before: IndexEntry | undefined,
-    found?: Uint8Array,
-  ): Uint8Array {
-    const latest: Revision = { main: this.#main, sub: this.changes++ };
-    this.#parts.pages.touched(key);
-    const change = { key, value, state, before, latest, found };
-    const { place, record } = writeState(this.#parts, change);
-    if (!this.#collectsEvents) return place;
-    const event = new Change(this.#parts, latest.main, record);
+    place?: Uint8Array,
+  ): void {
+    const parts = this.#parts;
+    parts.pages.touched(key);
+    const entry = entryAfter(parts, before, state, { main: this.#main, sub: this.changes++ });
+    const record = writeRecord(parts, key, value, entry, before);
+    const hasHead = name !== undefined && parts.heads!.set(name, entry);
+    if (!hasHead) parts.index.set(key, entry, place);
+    if (!this.#collectsEvents) return;
+    const event = new Change(parts, this.#main, record);
     // Pushing to an empty array over-allocates, and most transactions change only one key.
     if (this.#events.length === 0) this.#events = [event];
     else this.#events.push(event);
-    return place;
   }
-}
-
-/**
- * Writes a key's record and index entry at a revision. Returns the record and the entry's store
- * key.
- */
-export function writeState(
-  parts: Pick<ModelParts, 'storage' | 'index' | 'metadata'>,
-  change: {
-    readonly key: Uint8Array;
-    readonly value: Uint8Array;
-    readonly state: KeyState;
-    /** The previous entry, unless it is a compacted tombstone. */
-    readonly before: IndexEntry | undefined;
-    readonly latest: Revision;
-    /** The store key of the key's index entry, if known. */
-    readonly found?: Uint8Array | undefined;
-  },
-): { readonly place: Uint8Array; readonly record: Uint8Array } {
-  const { storage, index, metadata } = parts;
-  const { key, value, before, latest } = change;
-  const { jump, nextJump, depth } = jumpsAfter(parts, before);
-  // The fields are listed because spreading `state` would cost more than the rest of this function.
-  const { deleted, createRevision, version, lease } = change.state;
-  const previous = before?.latest;
-  const record = encodeRecord({
-    deleted,
-    key,
-    value,
-    createRevision,
-    version,
-    lease,
-    previous,
-    jump,
-  });
-  const at = revisionKey(latest.main, latest.sub);
-  storage.put(at, record);
-  metadata.hash = crc32c(record, 0, record.length, crc32c(at, 0, at.length, metadata.hash));
-  const place = index.set(
-    key,
-    {
-      deleted,
-      latest,
-      createRevision,
-      version,
-      depth,
-      lease,
-      jump,
-      nextJump,
-    },
-    change.found,
-  );
-  return { place, record };
-}
-
-/** What the index holds for a key, as commands see it. */
-export function entryOf(
-  parts: Pick<ModelParts, 'storage' | 'metadata'>,
-  key: Uint8Array,
-): IndexEntry | undefined {
-  const place = findPlace(parts.storage, key);
-  return place && entryAt(parts, place);
-}
-
-/** Like {@link entryOf}, if the store key of the index entry is known. */
-function entryAt(
-  { storage, metadata }: Pick<ModelParts, 'storage' | 'metadata'>,
-  place: Uint8Array,
-): IndexEntry | undefined {
-  const bytes = storage.get(place);
-  if (bytes === undefined) return undefined;
-  const entry = decodeEntry(bytes);
-  // Treat a compacted tombstone as absent: replicas remove it at different times, but must agree.
-  const gone = entry.deleted && entry.latest.main < metadata.compactRevision;
-  return gone ? undefined : entry;
-}
-
-/**
- * Computes the skip pointers (jumps) into a key's history for its next record, by Myers' rule: if
- * the last two jumps have equal length, the new one spans both plus one step. Otherwise it is one
- * step.
- */
-function jumpsAfter(
-  parts: Pick<ModelParts, 'storage' | 'metadata'>,
-  before: IndexEntry | undefined,
-): {
-  readonly jump: Jump | undefined;
-  readonly nextJump: Jump | undefined;
-  readonly depth: number;
-} {
-  if (before === undefined) return { jump: undefined, nextJump: undefined, depth: 1 };
-  const { depth, jump, nextJump, latest } = before;
-  const jumpDepth = jump?.depth ?? 0;
-  if (depth - jumpDepth !== jumpDepth - (nextJump?.depth ?? 0)) {
-    const { main, sub } = latest;
-    return { jump: { main, sub, depth }, nextJump: jump, depth: depth + 1 };
-  }
-  return { jump: nextJump, nextJump: jumpOf(parts, nextJump), depth: depth + 1 };
-}
-
-/**
- * The skip pointer (`jump`) of an earlier record. A compacted record has none, whether or not this
- * replica has removed it yet.
- */
-function jumpOf(
-  { storage, metadata }: Pick<ModelParts, 'storage' | 'metadata'>,
-  at: Revision | undefined,
-): Jump | undefined {
-  if (at === undefined || at.main < metadata.compactRevision) return undefined;
-  const bytes = storage.get(revisionKey(at.main, at.sub));
-  return bytes && recordJump(bytes);
 }
 
 const nothing = new Uint8Array(0);

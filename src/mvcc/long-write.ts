@@ -58,6 +58,7 @@ export class LongWrite {
     this.#parts = {
       storage,
       metadata: { revision, compactRevision, hash },
+      heads: undefined,
       index: new KeyIndex(storage, present.index.layers),
       counts,
       leases: new Leases(storage),

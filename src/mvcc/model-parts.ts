@@ -1,5 +1,7 @@
 /** The components of a model, which share one store. */
+
 import type { LayeredStore } from '../storage/layered-store.ts';
+import { Heads } from './heads.ts';
 import { KeyCounts } from './key-counts.ts';
 import { KeyIndex } from './key-index.ts';
 import { defaultPageLimits, KeyPages } from './key-pages.ts';
@@ -20,6 +22,7 @@ export function partsOf(storage: LayeredStore, pageLimits = defaultPageLimits): 
   return {
     storage,
     metadata,
+    heads: Heads.of(storage),
     index: new KeyIndex(storage, metadata.layers),
     counts,
     leases: new Leases(storage),

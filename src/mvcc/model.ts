@@ -22,8 +22,9 @@ import type { KvCommand, KvOutcome } from './command.ts';
 import { Compaction } from './compaction.ts';
 import { KeyHashing } from './hash-kv.ts';
 import { type HistoryPart, type HistoryRequest, readHistory } from './history.ts';
+import { entryOf } from './key-change.ts';
 import { type KeyHistoryPart, type KeyHistoryRequest, readKeyHistory } from './key-history.ts';
-import { readEntry, scanIndex } from './key-index.ts';
+import { scanIndex } from './key-index.ts';
 import { defaultPageLimits, type PageLimits } from './key-pages.ts';
 import { KeyWriter } from './key-writer.ts';
 import type { Lease } from './leases.ts';
@@ -234,7 +235,7 @@ export class Model {
 
   /** The index entry of a key that exists. */
   entry(key: Uint8Array): IndexEntry | undefined {
-    const entry = readEntry(this.#storage, key);
+    const entry = entryOf(this.#parts, key, this.#parts.heads?.nameOf(key));
     return entry?.deleted === false ? entry : undefined;
   }
 

@@ -7,13 +7,16 @@
  * steps. Jumps are immutable, so nothing is rewritten. They may point to compacted revisions, but
  * those are never requested.
  */
-import { ByteReader, type ByteWriter } from '../base/binary.ts';
+import { ByteReader, writeNumber } from '../base/binary.ts';
+import { ByteSlab } from '../base/byte-slab.ts';
 import { PackedWriter } from '../base/packed-writer.ts';
 import { leaseBytes, leaseId, type Revision } from './layout.ts';
 
 /** A pointer to an earlier revision of a key, with the key's `depth` at that revision. */
 export interface Jump extends Revision {
   readonly depth: number;
+  /** Not stored: the jump of that revision's record, or null if it has none. Undefined if unknown. */
+  readonly further?: Jump | null | undefined;
 }
 
 /** A key as it is at a revision; for a deletion `version` and `createRevision` are 0. */
@@ -60,7 +63,7 @@ export function encodeRecord(record: KeyRecord): Uint8Array {
   writer.bytes(key).number(record.createRevision).number(record.version);
   if (lease !== 0n) writer.raw(leaseBytes(lease));
   if (previous !== undefined) writer.number(previous.main).number(previous.sub);
-  if (jump !== undefined) writeJump(writer, jump);
+  if (jump !== undefined) writer.number(jump.main).number(jump.sub).number(jump.depth);
   writer.raw(value);
   return packed.finish();
 }
@@ -97,21 +100,34 @@ export function recordJump(bytes: Uint8Array): Jump | undefined {
   return readJump(reader);
 }
 
+/** The flags, the lease, and eleven numbers. */
+export const entryBytesMax = 1 + 8 + 11 * 8;
+const entryScratch = new Uint8Array(entryBytesMax);
+const entries = new ByteSlab();
+
 export function encodeEntry(entry: IndexEntry): Uint8Array {
+  return entries.copyRange(entryScratch, 0, writeEntry(entryScratch, 0, entry));
+}
+
+/** Encodes an entry where there is room for {@link entryBytesMax}, and returns its end. */
+export function writeEntry(bytes: Uint8Array, from: number, entry: IndexEntry): number {
   const { latest, lease, jump, nextJump } = entry;
-  const writer = packed.begin();
-  writer.byte(
+  bytes[from] =
     (entry.deleted ? flags.deleted : 0) |
-      (lease === 0n ? 0 : flags.lease) |
-      (jump === undefined ? 0 : flags.jump) |
-      (nextJump === undefined ? 0 : flags.nextJump),
-  );
-  writer.number(latest.main).number(latest.sub);
-  writer.number(entry.createRevision).number(entry.version).number(entry.depth);
-  if (lease !== 0n) writer.raw(leaseBytes(lease));
-  if (jump !== undefined) writeJump(writer, jump);
-  if (nextJump !== undefined) writeJump(writer, nextJump);
-  return packed.finish();
+    (lease === 0n ? 0 : flags.lease) |
+    (jump === undefined ? 0 : flags.jump) |
+    (nextJump === undefined ? 0 : flags.nextJump);
+  let at = writeNumber(bytes, from + 1, latest.main);
+  at = writeNumber(bytes, at, latest.sub);
+  at = writeNumber(bytes, at, entry.createRevision);
+  at = writeNumber(bytes, at, entry.version);
+  at = writeNumber(bytes, at, entry.depth);
+  if (lease !== 0n) {
+    bytes.set(leaseBytes(lease), at);
+    at += 8;
+  }
+  if (jump !== undefined) at = writeJump(bytes, at, jump);
+  return nextJump === undefined ? at : writeJump(bytes, at, nextJump);
 }
 
 export function decodeEntry(bytes: Uint8Array): IndexEntry {
@@ -133,10 +149,15 @@ export function isLive(bytes: Uint8Array): boolean {
   return (bytes[0]! & flags.deleted) === 0;
 }
 
-function writeJump(writer: ByteWriter, { main, sub, depth }: Jump): void {
-  writer.number(main).number(sub).number(depth);
+function writeJump(bytes: Uint8Array, at: number, { main, sub, depth }: Jump): number {
+  return writeNumber(bytes, writeNumber(bytes, writeNumber(bytes, at, main), sub), depth);
 }
 
 function readJump(reader: ByteReader): Jump {
-  return { main: reader.number(), sub: reader.number(), depth: reader.number() };
+  return {
+    main: reader.number(),
+    sub: reader.number(),
+    depth: reader.number(),
+    further: undefined,
+  };
 }

@@ -16,7 +16,7 @@ import {
   encodeRole,
   encodeUser,
 } from './auth-table.ts';
-import { entryOf, writeState } from './key-writer.ts';
+import { entryAfter, entryOf, writeRecord } from './key-change.ts';
 import { type Revision, recordPrefix } from './layout.ts';
 import type { Lease } from './leases.ts';
 import { leaseTtlSecondsMax } from './model.ts';
@@ -65,7 +65,9 @@ export class StateImport {
     const parts = this.#parts;
     const { counts, leases } = parts;
     const before = entryOf(parts, key);
-    const { place } = writeState(parts, { key, value, state, before, latest });
+    const entry = entryAfter(parts, before, state, latest);
+    writeRecord(parts, key, value, entry, before);
+    const place = parts.index.set(key, entry);
     const wasLive = before !== undefined && !before.deleted;
     const leaseBefore = wasLive ? before.lease : 0n;
     if (leaseBefore !== 0n && leaseBefore !== state.lease) leases.detach(leaseBefore, place);

@@ -7,8 +7,10 @@
  *
  * Keys are 1 … {@link storeKeyBytesMax} bytes. Errors: `disk-failed`, `disk-full`, `store-damaged`.
  */
+
 import type { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from './callbacks.ts';
+import type { PackedWrites } from './packed-writes.ts';
 
 /** The maximum key size. Layers that build keys must handle longer user keys themselves. */
 export const storeKeyBytesMax = 1900;
@@ -49,6 +51,14 @@ export interface StoreWrite {
   readonly value: Uint8Array | undefined;
 }
 
+/** The changes of a flush. They are iterated incrementally, and more than once. */
+export interface LongBatch extends Iterable<StoreWrite> {
+  /** An upper bound on the number of changes. */
+  readonly size?: number;
+  /** Packs the changes, in short steps. The result is valid until the write has completed. */
+  pack?(): Iterator<void, PackedWrites, void>;
+}
+
 /** A store's disk usage. */
 export interface StoreSize {
   /** The total size of its files. */
@@ -65,17 +75,14 @@ export interface OrderedStore extends StoreView {
   /** Applies a batch atomically and syncs it. Batches take effect in the order of their calls. */
   write(batch: readonly StoreWrite[], done: Done): void;
   /**
-   * Like `write`, for a batch so large that submitting it at once would block the event loop. It is
-   * iterated incrementally, and more than once. Until it completes, reads may see part of it.
+   * Like `write`, but never blocks the event loop for long. Until it completes, reads may see part of
+   * the batch, and nothing in it may change.
    * @param mayPause while it returns true, the write leaves most of the time to other work
    * @param sizeBytes an estimate of the batch's size
    */
-  writeLong?(
-    batch: Iterable<StoreWrite>,
-    done: Done,
-    mayPause?: () => boolean,
-    sizeBytes?: number,
-  ): void;
+  writeLong?(batch: LongBatch, done: Done, mayPause?: () => boolean, sizeBytes?: number): void;
+  /** True if the event loop's work for a packed batch does not depend on its number of changes. */
+  readonly takesLargeBatches?: boolean;
   /** True while the store has no reference to the keys and values of its completed writes. */
   readonly hasCopiedWrites?: boolean;
   /** Removes everything, as one durable step in the order of the batches. */

@@ -44,6 +44,7 @@ export function measured<Ports extends { clock: Clock; disk: Disk; stores: Store
     clear: (done) => opened.clear(done),
     snapshot: () => opened.snapshot(),
     size: () => opened.size(),
+    takesLargeBatches: opened.takesLargeBatches === true,
     get hasCopiedWrites() {
       return opened.hasCopiedWrites === true;
     },

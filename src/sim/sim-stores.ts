@@ -4,11 +4,16 @@
  * the two. The volume's write and sync faults apply under the store's path, but its capacity does
  * not.
  */
+
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
+import { recordSum, sumBytes } from '../base/record-sum.ts';
+import { viewOf } from '../base/xxhash32.ts';
 import type { Answer, Done } from '../ports/callbacks.ts';
 import { pathParts } from '../ports/disk-path.ts';
+import { packedRecords } from '../ports/packed-writes.ts';
 import {
+  type LongBatch,
   type OrderedStore,
   type StorePair,
   type StoreRange,
@@ -65,7 +70,7 @@ export class SimStores implements Stores {
 }
 
 /** A pending change: a batch of writes, or clearing the store. */
-type Change = readonly StoreWrite[] | 'clear';
+type Change = LongBatch | 'clear';
 
 class SimStore implements OrderedStore {
   readonly #path: string;
@@ -93,16 +98,12 @@ class SimStore implements OrderedStore {
   }
 
   write(batch: readonly StoreWrite[], done: Done): void {
-    for (const { key } of batch) {
-      assert(
-        key.length > 0 && key.length <= storeKeyBytesMax,
-        () => `a key of ${key.length} bytes`,
-      );
-    }
-    this.#enqueue(
-      batch.map(({ key, value }) => ({ key: key.slice(), value: value?.slice() })),
-      done,
-    );
+    this.#enqueue(batch.map(checkedCopy), done);
+  }
+
+  /** The batch is read only when it becomes durable, so a buffer that is reused too soon shows. */
+  writeLong(batch: LongBatch, done: Done): void {
+    this.#enqueue(batch, done);
   }
 
   clear(done: Done): void {
@@ -159,7 +160,7 @@ class SimStore implements OrderedStore {
 
   #apply(change: Change): void {
     if (change === 'clear') return this.#content.clear();
-    for (const { key, value } of change) {
+    for (const { key, value } of writesOf(change)) {
       if (value === undefined) this.#content.delete(key);
       else this.#content.set(key, value);
     }
@@ -169,6 +170,30 @@ class SimStore implements OrderedStore {
     const done = this.#closing!;
     this.#volume.plan(this.#process, 'names', `store: close ${this.#path}`, () => done(null));
   }
+}
+
+function checkedCopy({ key, value }: StoreWrite): StoreWrite {
+  assert(key.length > 0 && key.length <= storeKeyBytesMax, () => `a key of ${key.length} bytes`);
+  return { key: key.slice(), value: value?.slice() };
+}
+
+/** Reads a batch in its packed form if it has one, as the real store does. */
+function writesOf(batch: LongBatch): readonly StoreWrite[] {
+  if (Array.isArray(batch)) return batch;
+  const steps = batch.pack?.();
+  if (steps === undefined) return Array.from(batch, checkedCopy);
+  let step = steps.next();
+  while (step.done !== true) step = steps.next();
+  return packedRecords(step.value).map(({ key, value }) =>
+    checkedCopy({ key, value: value && verified(key, value) }),
+  );
+}
+
+function verified(key: Uint8Array, record: Uint8Array): Uint8Array {
+  const [view, end] = [viewOf(record), record.length - sumBytes];
+  const sum = recordSum({ bytes: key, from: 0, end: key.length }, view, 0, end);
+  assert(sum === view.getUint32(end, true), 'a packed record does not match its checksum');
+  return record.subarray(0, end);
 }
 
 function* iterate(view: SortedView<Uint8Array>, range: StoreRange): IterableIterator<StorePair> {

@@ -1,23 +1,64 @@
 /** Writes in-memory layers to the underlying store. */
 import { BytePair } from '../base/byte-pair.ts';
-import type { StoreWrite } from '../ports/store.ts';
-import { type LayerView, MergedCursor } from './merged-iterator.ts';
+import type { PackedWrites } from '../ports/packed-writes.ts';
+import type { LongBatch, StoreWrite } from '../ports/store.ts';
+import { type Layered, type LayerView, MergedCursor } from './merged-iterator.ts';
+import { Run } from './run.ts';
+import type { TableCursor } from './sorted-table.ts';
 import { TableSnapshot, WriteTable } from './write-table.ts';
 
-/** Yields the writes of one batch: `head`, then the merged layers in key order. */
-export function* writesOf(
-  head: readonly StoreWrite[],
-  layers: readonly LayerView[],
-): Generator<StoreWrite, void> {
-  yield* head;
-  const only = layers.length === 1 ? layers[0] : undefined;
-  const cursor =
-    only instanceof TableSnapshot
-      ? only.borrowingCursor()
-      : (only?.cursor() ?? new MergedCursor(layers));
-  for (; cursor.valid; cursor.advance()) {
-    yield new BytePair(cursor.key, cursor.value ?? undefined);
+/** One step of packing ends at either limit. It takes under a millisecond. */
+const packedAtOnce = { entries: 1_000, bytes: 2 ** 19 };
+
+/** The writes of one flush. */
+export class LayerBatch implements LongBatch {
+  readonly size: number;
+  readonly #layers: readonly LayerView[];
+  readonly #packedTables: Run[] = [];
+
+  /** @param layers newest first */
+  constructor(layers: readonly LayerView[]) {
+    this.#layers = layers;
+    this.size = layers.reduce((sum, { size }) => sum + size, 0);
   }
+
+  /** Yields the merged layers in key order. */
+  *[Symbol.iterator](): Generator<StoreWrite, void> {
+    const cursor = new MergedCursor(this.#layers.map(borrowingCursor));
+    for (; cursor.valid; cursor.advance())
+      yield new BytePair(cursor.key, cursor.value ?? undefined);
+  }
+
+  *pack(): Generator<void, PackedWrites, void> {
+    const parts: Uint8Array[] = [];
+    for (const layer of this.#layers.toReversed()) {
+      const run = layer instanceof Run ? layer : yield* this.#packTable(layer);
+      for (const part of run.parts) parts.push(part);
+    }
+    return parts;
+  }
+
+  /** Call it once the store holds the batch, and the layers are no longer read. */
+  recycle(): void {
+    Run.recycle([...this.#layers.filter((layer) => layer instanceof Run), ...this.#packedTables]);
+  }
+
+  *#packTable(table: LayerView): Generator<void, Run, void> {
+    const run = new Run();
+    this.#packedTables.push(run);
+    let stepEndBytes = packedAtOnce.bytes;
+    for (const cursor = borrowingCursor(table); cursor.valid; cursor.advance()) {
+      run.add(cursor.key, cursor.value);
+      if (run.size % packedAtOnce.entries !== 0 && run.bytes < stepEndBytes) continue;
+      stepEndBytes = run.bytes + packedAtOnce.bytes;
+      yield;
+    }
+    return run;
+  }
+}
+
+function borrowingCursor(layer: LayerView): TableCursor<Layered> {
+  return layer instanceof TableSnapshot ? layer.borrowingCursor() : layer.cursor();
 }
 
 /**
@@ -25,22 +66,16 @@ export function* writesOf(
  * while the disk is full.
  */
 export function joined(layers: readonly LayerView[]): readonly LayerView[] {
-  const all: LayerView[] = [];
-  for (const layer of layers) {
-    const above = all.at(-1);
-    if (above instanceof TableSnapshot && layer instanceof TableSnapshot) {
-      all[all.length - 1] = together(above, layer);
-    } else all.push(layer);
-  }
-  return all;
+  const staged = layers.findIndex((layer) => layer instanceof WriteTable);
+  if (staged === -1) return together(layers);
+  const below = joined(layers.slice(staged + 1));
+  return [...together(layers.slice(0, staged)), layers[staged]!, ...below];
 }
 
-function together(above: LayerView, below: LayerView): LayerView {
+function together(layers: readonly LayerView[]): readonly LayerView[] {
+  if (layers.length <= 1) return layers;
   const table = new WriteTable();
-  for (const layer of [below, above]) {
-    for (const cursor = layer.cursor(); cursor.valid; cursor.advance()) {
-      table.set(cursor.key, cursor.value);
-    }
-  }
-  return table.snapshot();
+  const cursor = new MergedCursor(layers.map((layer) => layer.cursor()));
+  for (; cursor.valid; cursor.advance()) table.set(cursor.key, cursor.value);
+  return [table.snapshot()];
 }

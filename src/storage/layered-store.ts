@@ -4,14 +4,19 @@
  * batch, with a mark of the last applied command. The store therefore always holds the state at a
  * command boundary, and recovery replays the log from there.
  *
- * `put` and `remove` write to the *active* table, and belong to the current command until
- * {@link LayeredStore.commit} or {@link LayeredStore.rollback}. {@link LayeredStore.adopt} inserts
- * a large command's staged writes between the existing tables and a new active one. A flush makes
- * all of these *frozen*, writes them while the next active table fills, and then drops them.
+ * Reads check these layers in order:
+ * 1. The *decoded* layer, if the state machine has installed one.
+ * 2. The *active* table, to which `put` and `remove` write.
+ * 3. The *run*, to which `append` writes.
+ * 4. Earlier unflushed layers. {@link LayeredStore.adopt} adds a large command's staged writes here.
+ * 5. The *frozen* layers. A flush freezes all others, writes them while new ones fill, and drops them.
+ *
+ * Writes belong to the current command until {@link LayeredStore.commit} or {@link LayeredStore.rollback}.
  *
  * Keys are 1 … 1900 bytes, and a leading zero byte is reserved. The layer takes ownership of the
  * buffers passed in, and callers must not modify those returned.
  */
+
 import { assert } from '../base/assert.ts';
 import type { QuorateError } from '../base/errors.ts';
 import { has } from '../base/prototypes.ts';
@@ -24,9 +29,12 @@ import {
   type StoreView,
   storeKeyBytesMax,
 } from '../ports/store.ts';
-import { joined, writesOf } from './layer-writes.ts';
+import { packedBytesMax } from './byte-blocks.ts';
+import type { DecodedLayer } from './decoded-layer.ts';
+import { joined, LayerBatch } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
+import { Run } from './run.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
 import { UndoList } from './undo-list.ts';
 import { WriteTable } from './write-table.ts';
@@ -45,20 +53,23 @@ export interface LayerLimits {
  */
 export const defaultLayerLimits: LayerLimits = { muchBytes: 2 ** 20, fullBytes: 8 * 2 ** 20 };
 
-/**
- * Passing a batch to LMDB is synchronous, and takes 2 to 4 µs per entry. A batch beyond either of
- * these limits is written incrementally.
- */
-const entriesAtOnceMax = 2_500;
-const bytesAtOnceMax = 5 * 2 ** 20;
+/** A batch beyond either limit may take long to write, or to pass to the store at once. */
+const shortBatchMax = { entries: 2_500, bytes: 5 * 2 ** 20 };
+
+/** Multiplies `fullBytes` while a batch is written that is not short. */
+const longerBy = 8;
 
 /**
- * Multiplies `fullBytes` while a batch is written incrementally, which takes longer.
+ * A run may grow by this multiple of `muchBytes` before it counts. The longer a flush waits, the more
+ * writes to the same keys it saves, and a run takes little memory.
  */
-const longerBy = 8;
+const freeRunFactor = 3;
 
 /** The most memory that an entry needs beyond its bytes: two objects and two array slots. */
 const entryOverheadBytes = 200;
+
+/** The usual size of a decoded entry once it is encoded. */
+const decodedEntryBytes = 64;
 
 const markKey = Uint8Array.of(0);
 
@@ -66,15 +77,19 @@ const markKey = Uint8Array.of(0);
 export class LayeredStore implements StoreView {
   readonly #store: OrderedStore;
   readonly #limits: LayerLimits;
+  readonly #takesLargeBatches: boolean;
   #active = new WriteTable();
   #activeBytes = 0;
+  #decoded: DecodedLayer | undefined;
+  #run = new Run();
+  #committedRunSize = 0;
   /** Unflushed layers committed before the active table was created, newest first. */
   #below: readonly LayerView[] = [];
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
   /** The undo log of changes since the last commit. */
-  readonly #undo = new UndoList();
+  readonly #undo = new UndoList<Uint8Array, Layered>();
   #mark: StoreMark | undefined;
   /** Incremented by anything that invalidates an open iterator. */
   #changes = 0;
@@ -84,7 +99,7 @@ export class LayeredStore implements StoreView {
   /** Whether a snapshot may refer to the layers of the current restore. */
   #hasSharedLayers = false;
   #writing = false;
-  /** Whether the in-flight batch is being written incrementally. */
+  /** Whether the in-flight batch is beyond `shortBatchMax`. */
   #writesLong = false;
   #didLastWriteFail = false;
   /** Whether the caller of the latest flush lets it run slowly. */
@@ -99,14 +114,23 @@ export class LayeredStore implements StoreView {
     assert(limits.muchBytes <= limits.fullBytes, 'muchBytes must not exceed fullBytes');
     this.#store = store;
     this.#limits = limits;
+    this.#takesLargeBatches = has(store, 'takesLargeBatches') && store.takesLargeBatches === true;
     const mark = store.get(markKey);
     if (mark !== undefined) this.#mark = decodeMark(mark);
     // Data without a stored log position (the mark) is left over from an unfinished restore.
     else if (!isEmpty(store)) this.#clear();
   }
 
+  /** Installs the decoded layer. A store has at most one. */
+  cover(layer: DecodedLayer): void {
+    assert(this.#decoded === undefined, 'the store already has a decoded layer');
+    this.#decoded = layer;
+  }
+
   get(key: Uint8Array): Uint8Array | undefined {
-    let found = this.#active.get(key);
+    let found = this.#decoded?.get(key);
+    if (found === undefined) found = this.#active.get(key);
+    if (found === undefined) found = this.#run.get(key);
     if (found === undefined) found = firstIn(this.#below, key);
     if (found === undefined) found = firstIn(this.#frozen, key);
     if (found !== undefined) return found ?? undefined;
@@ -119,7 +143,8 @@ export class LayeredStore implements StoreView {
    */
   range(range: StoreRange, above: readonly LayerView[] = []): IterableIterator<StorePair> {
     const changes = this.#changes;
-    const layers = [...above, this.#active, ...this.#below, ...this.#frozen];
+    const open = [this.#decoded, this.#active, this.#run].filter(hasEntries);
+    const layers = [...above, ...open, ...this.#below, ...this.#frozen];
     const bounds = withoutMark(range);
     return new MergedIterator(
       layers.map((layer) => layer.cursor(bounds)),
@@ -132,6 +157,16 @@ export class LayeredStore implements StoreView {
   /** Writes a key as part of the current command. */
   put(key: Uint8Array, value: Uint8Array): void {
     this.#set(key, value, false);
+  }
+
+  /** Like `put`, for a key that has never been written. It is cheaper if such keys ascend. */
+  append(key: Uint8Array, value: Uint8Array): void {
+    // A run cannot drop a removed entry, and `memoryStore`, which has no mark, never flushes it.
+    const willBeFlushed = this.#mark !== undefined;
+    const fitsRun = value.length <= packedBytesMax && this.#run.endsBefore(key);
+    if (!willBeFlushed || !fitsRun) return this.put(key, value);
+    this.#changes++;
+    this.#run.add(key, value);
   }
 
   /** Removes a key as part of the current command. The key need not exist. */
@@ -164,20 +199,23 @@ export class LayeredStore implements StoreView {
       !this.uncommitted,
       "cannot adopt a command's writes while another command is uncommitted",
     );
-    this.#changes++;
-    this.#below = [written, ...this.#settled()];
-    this.#belowBytes += this.#activeBytes + bytes;
-    this.#active = new WriteTable();
-    this.#activeBytes = 0;
+    this.#settle();
+    this.#decoded?.clear();
+    this.#below = [written, ...this.#below];
+    this.#belowBytes += bytes;
   }
 
   /** Keeps the current command's changes. */
   commit(): void {
     this.#undo.clear();
+    this.#committedRunSize = this.#run.size;
+    this.#decoded?.commit();
   }
 
   /** Reverts all changes since the last commit, after a command was rejected. */
   rollback(): void {
+    this.#decoded?.rollback();
+    this.#run.truncate(this.#committedRunSize);
     this.#undo.takeBack((key, before) => {
       const after =
         before === undefined ? this.#active.delete(key) : this.#active.revert(key, before);
@@ -202,7 +240,8 @@ export class LayeredStore implements StoreView {
 
   /** Whether anything was changed since the last commit. */
   get uncommitted(): boolean {
-    return !this.#undo.isEmpty;
+    const hasAppended = this.#run.size > this.#committedRunSize;
+    return !this.#undo.isEmpty || hasAppended || this.#decoded?.uncommitted === true;
   }
 
   /**
@@ -232,17 +271,30 @@ export class LayeredStore implements StoreView {
     // Trigger a flush, which reports the failure.
     if (this.#failed() !== undefined) return 'much';
     // Frozen layers that failed with `disk-full` count until a retry succeeds, or each would admit more.
-    const gathered = this.#activeBytes + this.#belowBytes;
+    const gathered = this.#activeBytes + this.#belowBytes + this.#runWeight;
     const next = gathered + (this.#writing && !this.#didLastWriteFail ? 0 : this.#frozenBytes);
     if (next >= this.#limits.fullBytes * (this.#writesLong ? longerBy : 1)) return 'full';
     return gathered >= this.#limits.muchBytes ? 'much' : 'little';
+  }
+
+  /** What the run and the decoded layer add to the pressure, in bytes. */
+  get #runWeight(): number {
+    const { bytes, size } = this.#run;
+    if (this.#takesLargeBatches) return Math.max(0, bytes - freeRunFactor * this.#limits.muchBytes);
+    return bytes + entryOverheadBytes * (size + (this.#decoded?.changedCount ?? 0));
   }
 
   /** Returns a point-in-time view of the committed state. The caller must close it. */
   snapshot(): LayeredSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
     this.#hasSharedLayers = true;
-    const layers = [this.#active.snapshot(), ...this.#below, ...this.#frozen];
+    const open = [this.#decoded, this.#active, this.#run].filter(hasEntries);
+    const closed = [...this.#below, ...this.#frozen];
+    const layers = [
+      ...open.map((layer) => layer.snapshot()),
+      // This keeps a run's blocks from being reused.
+      ...closed.map((layer) => (layer instanceof Run ? layer.snapshot() : layer)),
+    ];
     return new LayeredSnapshot(layers, this.#masked ? undefined : this.#store.snapshot());
   }
 
@@ -259,7 +311,9 @@ export class LayeredStore implements StoreView {
 
   /** The size of unflushed changes in bytes. */
   get layerBytes(): number {
-    return this.#activeBytes + this.#belowBytes + this.#frozenBytes;
+    const decodedBytes = decodedEntryBytes * (this.#decoded?.changedCount ?? 0);
+    const openBytes = decodedBytes + this.#activeBytes + this.#run.bytes;
+    return openBytes + this.#belowBytes + this.#frozenBytes;
   }
 
   /**
@@ -268,8 +322,8 @@ export class LayeredStore implements StoreView {
    */
   beginRestore(): void {
     this.#generation++;
-    this.#active = new WriteTable();
-    this.#activeBytes = 0;
+    this.#decoded?.clear();
+    this.#openLayers();
     this.#below = [];
     this.#belowBytes = 0;
     this.#frozen = [];
@@ -304,7 +358,7 @@ export class LayeredStore implements StoreView {
     assert(this.#restoring, 'no restore is in progress');
     this.commit();
     const isDue =
-      this.#activeBytes >= this.#limits.muchBytes || this.#active.size >= entriesAtOnceMax / 2;
+      this.#activeBytes >= this.#limits.muchBytes || this.#active.size >= shortBatchMax.entries / 2;
     if (isDue) this.#write(undefined, done);
     else this.#later(done);
   }
@@ -326,6 +380,7 @@ export class LayeredStore implements StoreView {
       'a key is too long, empty, or begins with a zero byte',
     );
     this.#changes++;
+    this.#decoded?.drop(key);
     let before: Layered | undefined;
     if (isBorrowed) before = this.#active.copy(key, value);
     else before = this.#restoring ? this.#active.link(key, value) : this.#active.set(key, value);
@@ -365,7 +420,10 @@ export class LayeredStore implements StoreView {
   #send(mark: StoreMark | undefined, done: Done): void {
     this.#writing = true;
     const generation = this.#generation;
-    this.#hand(mark, (error) => {
+    const batch = new LayerBatch(
+      mark === undefined ? this.#frozen : [runOf(mark), ...this.#frozen],
+    );
+    this.#hand(batch, mark !== undefined, (error) => {
       if (generation !== this.#generation) {
         done(error);
         return;
@@ -377,6 +435,7 @@ export class LayeredStore implements StoreView {
       if (error === null) {
         this.#frozen = [];
         this.#frozenBytes = 0;
+        batch.recycle();
         if (mark !== undefined) this.#mark = mark;
       } else if (error.code !== 'disk-full') this.#failure = error;
       done(error);
@@ -384,40 +443,51 @@ export class LayeredStore implements StoreView {
     });
   }
 
-  /** Writes the frozen layers. A large batch is written incrementally if the store can. */
-  #hand(mark: StoreMark | undefined, done: Done): void {
-    const head = mark === undefined ? [] : [{ key: markKey, value: encodeMark(mark) }];
-    const layers = this.#frozen;
-    const entries = layers.reduce((sum, { size }) => sum + size, 0);
-    const isLong = entries > entriesAtOnceMax || this.#frozenBytes > bytesAtOnceMax;
-    if (!isLong || mark === undefined || this.#store.writeLong === undefined) {
-      this.#store.write([...writesOf(head, layers)], done);
+  /** @param isFlush false for a part of a restore, which is short */
+  #hand(batch: LayerBatch, isFlush: boolean, done: Done): void {
+    const isShort = batch.size <= shortBatchMax.entries && this.#frozenBytes <= shortBatchMax.bytes;
+    // On a full disk, a short batch needs the least space at once, and a longer one in slices.
+    const lacksSpace = this.#didLastWriteFail;
+    if (!isFlush || (lacksSpace && isShort) || this.#store.writeLong === undefined) {
+      this.#store.write([...batch], done);
       return;
     }
-    this.#writesLong = true;
+    this.#writesLong = !isShort;
     const mayPause = (): boolean =>
       this.#mayPause?.() === true &&
       this.#frozenBytes < this.#limits.fullBytes &&
       this.pressure() === 'little';
-    const batch = { [Symbol.iterator]: () => writesOf(head, layers) };
-    this.#store.writeLong(batch, done, mayPause, this.#frozenBytes);
+    const isHuge = this.#frozenBytes > 2 * this.#limits.fullBytes;
+    const unpacked = { [Symbol.iterator]: () => batch[Symbol.iterator]() };
+    const offered = isHuge || lacksSpace ? unpacked : batch;
+    this.#store.writeLong(offered, done, mayPause, this.#frozenBytes);
   }
 
   /** Layers of a flush that failed with `disk-full` are still frozen, and join this batch. */
   #freeze(): void {
-    this.#changes++;
-    const layers = [...this.#settled(), ...this.#frozen];
+    this.#settle();
+    const layers = [...this.#below, ...this.#frozen];
     this.#frozen = this.#frozen.length === 0 ? layers : joined(layers);
-    this.#frozenBytes += this.#activeBytes + this.#belowBytes;
+    this.#frozenBytes += this.#belowBytes;
     this.#below = [];
     this.#belowBytes = 0;
-    this.#active = new WriteTable();
-    this.#activeBytes = 0;
   }
 
-  /** The committed layers that have not been passed to the store. */
-  #settled(): readonly LayerView[] {
-    return this.#active.size === 0 ? this.#below : [this.#active.snapshot(), ...this.#below];
+  /** Moves the changes of the three upper layers below them. */
+  #settle(): void {
+    this.#changes++;
+    const taken = this.#decoded?.takeChanged();
+    const layers = [taken, this.#active.snapshot(), this.#run].filter(hasEntries);
+    this.#below = [...layers, ...this.#below];
+    this.#belowBytes += (taken?.bytes ?? 0) + this.#activeBytes + this.#run.bytes;
+    this.#openLayers();
+  }
+
+  #openLayers(): void {
+    this.#active = new WriteTable();
+    this.#activeBytes = 0;
+    this.#run = new Run();
+    this.#committedRunSize = 0;
   }
 
   #resume(): void {
@@ -432,6 +502,16 @@ export class LayeredStore implements StoreView {
     if (failure === undefined) this.#store.write([], done);
     else this.#store.write([], () => done(failure));
   }
+}
+
+function runOf(mark: StoreMark): Run {
+  const run = new Run();
+  run.add(markKey, encodeMark(mark));
+  return run;
+}
+
+function hasEntries<Layer extends LayerView>(layer: Layer | undefined): layer is Layer {
+  return layer !== undefined && layer.size > 0;
 }
 
 function firstIn(layers: readonly LayerView[], key: Uint8Array): Layered | undefined {

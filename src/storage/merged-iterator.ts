@@ -23,8 +23,8 @@ export class MergedCursor implements TableCursor<Layered> {
   readonly #sources: readonly TableCursor<Layered>[];
   #first: TableCursor<Layered> | undefined;
 
-  constructor(layers: readonly LayerView[]) {
-    this.#sources = layers.map((layer) => layer.cursor());
+  constructor(sources: readonly TableCursor<Layered>[]) {
+    this.#sources = sources;
     this.#first = firstOf(this.#sources, 1);
   }
 

@@ -13,6 +13,8 @@ const entryOverheadBytes = 20;
 /** Read and write access to a state. */
 export interface StoreEditor extends StoreView {
   put(key: Uint8Array, value: Uint8Array): void;
+  /** Like `put`, for a key that has never been written. */
+  append(key: Uint8Array, value: Uint8Array): void;
   /** Removes a key, which need not exist. */
   remove(key: Uint8Array): void;
 }
@@ -42,6 +44,10 @@ export class StagedLayer implements StoreEditor {
   put(key: Uint8Array, value: Uint8Array): void {
     this.written.copy(key, value);
     this.bytes += entryOverheadBytes + key.length + value.length;
+  }
+
+  append(key: Uint8Array, value: Uint8Array): void {
+    this.put(key, value);
   }
 
   remove(key: Uint8Array): void {

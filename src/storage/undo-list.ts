@@ -3,14 +3,13 @@
  * object per change in large deletes and an array per small command. The array is replaced if it
  * has grown large.
  */
-import type { Layered } from './merged-iterator.ts';
 
 /** The maximum length of a reused array, which bounds the stale buffers that it retains. */
 const keptMax = 8;
 
-export class UndoList {
+export class UndoList<Key, Value> {
   /** Alternating keys and previous values. Only the first `#length` items are valid. */
-  #items: (Layered | undefined)[] = [];
+  #items: (Key | Value | undefined)[] = [];
   #length = 0;
 
   get isEmpty(): boolean {
@@ -18,14 +17,15 @@ export class UndoList {
   }
 
   /** @param before undefined if the key did not exist */
-  add(key: Uint8Array, before: Layered | undefined): void {
+  add(key: Key, before: Value | undefined): void {
     this.#items[this.#length++] = key;
     this.#items[this.#length++] = before;
   }
 
   /** Calls `undo` for every change, newest first, then clears the list. */
-  takeBack(undo: (key: Uint8Array, before: Layered | undefined) => void): void {
-    for (let at = this.#length - 2; at >= 0; at -= 2) undo(this.#items[at]!, this.#items[at + 1]);
+  takeBack(undo: (key: Key, before: Value | undefined) => void): void {
+    for (let at = this.#length - 2; at >= 0; at -= 2)
+      undo(this.#items[at] as Key, this.#items[at + 1] as Value | undefined);
     this.clear();
   }
 

@@ -68,7 +68,7 @@ export function ioProgram(load: NodeJS.Require): Perform {
       const encoder = { encode: (value: Uint8Array) => value };
       databases.set(id, lmdb.open({ ...settings, encoder, keyEncoding: 'binary' }));
     },
-    /** See `pack` in lmdb/thread-commits.ts for the format. */
+    /** See ports/packed-writes.ts for the format. */
     commit(id: number, length: number): void {
       const database = databases.get(id)!;
       const head = new DataView(bytes.buffer);

@@ -135,6 +135,16 @@ export function readRecord(
   return transaction === undefined ? database.get(key) : database.get(key, { transaction });
 }
 
+/** Counts the keys from `start` up to but excluding `end`, but at most `limit`. It reads no values. */
+export function countKeys(
+  database: Database,
+  start: Uint8Array,
+  end: Uint8Array,
+  limit: number,
+): number {
+  return withoutAdditions(() => [...database.getKeys({ start, end, limit })].length);
+}
+
 /** The smallest key. LMDB's default start applies only to its own key encoding. */
 const firstKey = Uint8Array.of(0);
 

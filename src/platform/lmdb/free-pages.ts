@@ -5,8 +5,8 @@
  * A value is a count followed by 64-bit numbers. 0 is an unused entry, a negative number is the
  * length of a run that starts at the next number, and any other is a page number.
  */
+import type { Span } from '../../base/record-sum.ts';
 import { type FoundValue, meet, type Pages } from './page.ts';
-import type { Span } from './record-form.ts';
 import type { TreeKind } from './tree-walk.ts';
 
 const numberBytes = 8;

@@ -6,8 +6,8 @@
  * flags and key length. In a branch the first three are the child page number. The only valid flag
  * means that the entry holds a reference to overflow pages instead of the value.
  */
+import type { Span } from '../../base/record-sum.ts';
 import { type PageFile, pageHeadBytes } from './page-file.ts';
-import type { Span } from './record-form.ts';
 
 const branchFlag = 1;
 const leafFlag = 2;

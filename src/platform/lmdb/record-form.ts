@@ -5,18 +5,12 @@
  * Records from earlier releases have no checksum and are upgraded online in key order
  * (record-writer.ts). A reserved record, the *format record*, tracks the progress. It is updated in
  * the same transactions, so it is accurate after a crash.
- *
- * The checksum combines XXH32 of the value with FNV-1a of the key. It detects any corruption within
- * one word, and misses other corruption with probability 2^-32.
  */
 import type { ByteArena } from '../../base/byte-arena.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { xxhash32 } from '../../base/xxhash32.ts';
-
-/** The size of the checksum that follows each value. */
-export const sumBytes = 4;
+import { recordSum, sumBytes } from '../../base/record-sum.ts';
 
 /** The reserved key of the format record. Few other keys sort before it. */
 export const formKey = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1);
@@ -24,32 +18,12 @@ export const formKey = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1);
 const formVersion = 1;
 /** The format version while a long batch is in progress. The record then holds the chunk count. */
 const chunksVersion = 2;
-const fnvOffset = 0x811c9dc5 | 0;
-const fnvPrime = 0x01000193;
 
 /** Which records have checksums: all, or those before a key. */
 export type RecordForm = 'all' | { readonly before: Uint8Array };
 
 /** The state of a store in which no record has a checksum. */
 export const withoutSums: RecordForm = { before: new Uint8Array(0) };
-
-/** A byte range in a buffer. */
-export interface Span {
-  readonly bytes: Uint8Array;
-  readonly from: number;
-  readonly end: number;
-}
-
-/** The checksum of a record whose value is `view[from … end − 1]`. */
-export function recordSum(key: Span, view: DataView, from: number, end: number): number {
-  return (keyHash(key.bytes, key.from, key.end) ^ xxhash32(view, from, end)) >>> 0;
-}
-
-function keyHash(bytes: Uint8Array, from: number, end: number): number {
-  let hash = fnvOffset;
-  for (let at = from; at < end; at++) hash = Math.imul(hash ^ bytes[at]!, fnvPrime);
-  return hash;
-}
 
 /** The records of a batch share a buffer, so they can also share one DataView. */
 const slab = new ByteSlab();

@@ -1,6 +1,8 @@
 /** Reads records and verifies their checksums. */
+
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
+import { recordSum, sumBytes } from '../../base/record-sum.ts';
 import type { StorePair, StoreRange } from '../../ports/store.ts';
 import { type Database, nextInto, readRecord, scanRecords } from './database.ts';
 import {
@@ -10,8 +12,6 @@ import {
   hasSum,
   isFormKey,
   type RecordForm,
-  recordSum,
-  sumBytes,
   withoutSums,
 } from './record-form.ts';
 import { ScanBuffer } from './scan-buffer.ts';

@@ -3,8 +3,10 @@
  * upgrade commits with its progress marker, so it needs space only for the checksums and can be
  * interrupted at any point.
  */
+
 import { ByteArena } from '../../base/byte-arena.ts';
 import { BytePair } from '../../base/byte-pair.ts';
+import type { PackedWrites } from '../../ports/packed-writes.ts';
 import type { StorePair, StoreWrite } from '../../ports/store.ts';
 import { type Commits, commitsOf } from './commits.ts';
 import { type Database, scanRecords } from './database.ts';
@@ -67,6 +69,17 @@ export class RecordWriter {
     return this.#commits.write([...records, formRecord(form)]).then(() => {
       kept.isSo = true;
     });
+  }
+
+  /** See {@link Commits.packedCountMax}. Packed records have checksums, so it is 0 while some lack them. */
+  get packedCountMax(): number {
+    return this.isConverting ? 0 : this.#commits.packedCountMax;
+  }
+
+  async writePacked(parts: PackedWrites): Promise<void> {
+    const kept = this.#formKept;
+    await this.#commits.writePacked(parts, kept.isSo ? [] : [formRecord(this.#form)]);
+    kept.isSo = true;
   }
 
   /** Appends records that sort after all existing ones, which fills pages completely. */

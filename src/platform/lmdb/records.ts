@@ -1,16 +1,9 @@
 /** Verifies the checksums of the raw records in a store's file. */
 
+import { recordSum, type Span, sumBytes } from '../../base/record-sum.ts';
 import type { FoundValue } from './page.ts';
 import type { PageFile } from './page-file.ts';
-import {
-  decodeForm,
-  formKey,
-  type RecordForm,
-  recordSum,
-  type Span,
-  sumBytes,
-  withoutSums,
-} from './record-form.ts';
+import { decodeForm, formKey, type RecordForm, withoutSums } from './record-form.ts';
 import type { TreeKind } from './tree-walk.ts';
 
 const formSpan = spanOf(formKey);

@@ -2,8 +2,8 @@
  * Continuously scrubs a live store's records and pages in small steps, to detect disk corruption
  * before the data is needed.
  */
+import type { Span } from '../../base/record-sum.ts';
 import { PageFile } from './page-file.ts';
-import type { Span } from './record-form.ts';
 import { Records } from './records.ts';
 import { type TreeKind, walkTree } from './tree-walk.ts';
 

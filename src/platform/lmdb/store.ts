@@ -15,6 +15,7 @@ import { assert } from '../../base/assert.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import {
+  type LongBatch,
   type OrderedStore,
   type StorePair,
   type StoreRange,
@@ -25,13 +26,15 @@ import {
 } from '../../ports/store.ts';
 import { spaceOf } from '../files/disk-space.ts';
 import { syncDirectory } from '../files/durable-files.ts';
+import { commitThreads } from '../io/system.ts';
 import { Pacer } from '../process/pacer.ts';
 import { systemProfile } from '../process/system-profile.ts';
 import { diskError } from '../system-errors.ts';
 import { checkFile } from './check-file.ts';
 import { replaceClosed } from './closed-replacement.ts';
 import { dataFileName as fileName, loadLmdb } from './database.ts';
-import { endLongBatch, writeLongBatch } from './long-batch.ts';
+import { writeFlush } from './flush.ts';
+import { endLongBatch } from './long-batch.ts';
 import { endedError, OpenFile } from './open-file.ts';
 import { Scrubbing } from './scrubbing.ts';
 import { MissedWrites, removeCopy, StoreCopy } from './store-copy.ts';
@@ -139,7 +142,7 @@ class LmdbStore implements OrderedStore {
     });
   }
 
-  writeLong(batch: Iterable<StoreWrite>, done: Done, mayPause = (): boolean => false): void {
+  writeLong(batch: LongBatch, done: Done, mayPause = (): boolean => false): void {
     // During defragmentation, write the batch at once: the copy must record all of it to catch up.
     if (this.#shrinking.length > 0) return this.write([...batch], done);
     if (this.#rejectIfClosed(done)) return;
@@ -148,9 +151,13 @@ class LmdbStore implements OrderedStore {
       const pacer = new Pacer(
         () => this.#closed === undefined && this.#isDoneAfter(1) && mayPause(),
       );
-      this.#long = this.#afterLong(() => writeLongBatch(this.#file, batch, isLast, pacer));
+      this.#long = this.#afterLong(() => writeFlush(this.#file, batch, isLast, pacer));
       this.#settle('writing to', this.#long, done);
     });
+  }
+
+  get takesLargeBatches(): boolean {
+    return commitThreads !== undefined;
   }
 
   /** Defragmentation keeps batches until its copy has them too. */

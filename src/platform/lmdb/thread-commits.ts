@@ -2,16 +2,20 @@
  * Commits on an I/O thread, which opens the same LMDB environment. Changes that
  * wait for a commit share a transaction and its sync, as they do in `lmdb`'s own writer.
  */
+import {
+  type PackedWrites,
+  packedHeadBytes,
+  packedKinds,
+  writePackedHead,
+} from '../../ports/packed-writes.ts';
 import type { StoreWrite } from '../../ports/store.ts';
 import { type IoCall, type IoThread, scratchBytes } from '../io/io-threads.ts';
 import type { CommitThreads } from '../io/system.ts';
 import type { Origin } from './database.ts';
 
-const kinds = { put: 0, append: 1, remove: 2, clear: 3 };
-/** The kind in one byte, the key's length in two, and the value's in four. */
-const headBytes = 7;
-
 interface Change {
+  readonly packed: PackedWrites;
+  /** Applies to `records`, which follow `packed`. */
   readonly kind: number;
   readonly records: readonly StoreWrite[];
   readonly length: number;
@@ -23,6 +27,7 @@ let lastId = 0;
 
 /** Implements `Commits`. */
 export class ThreadCommits {
+  readonly packedCountMax = Number.POSITIVE_INFINITY;
   readonly #id = ++lastId;
   readonly #threads: CommitThreads;
   readonly #origin: Origin;
@@ -43,11 +48,15 @@ export class ThreadCommits {
   }
 
   write(records: readonly StoreWrite[], isAppend = false): Promise<void> {
-    return this.#add(isAppend ? kinds.append : kinds.put, records);
+    return this.#add(isAppend ? packedKinds.append : packedKinds.put, records);
+  }
+
+  writePacked(parts: PackedWrites, last: readonly StoreWrite[]): Promise<void> {
+    return this.#add(packedKinds.put, last, parts);
   }
 
   clear(): Promise<void> {
-    return this.#add(kinds.clear, [{ key: new Uint8Array(0), value: new Uint8Array(0) }]);
+    return this.#add(packedKinds.clear, [{ key: new Uint8Array(0), value: new Uint8Array(0) }]);
   }
 
   async close(): Promise<void> {
@@ -61,11 +70,12 @@ export class ThreadCommits {
     await this.#closeReader();
   }
 
-  #add(kind: number, records: readonly StoreWrite[]): Promise<void> {
-    let length = 0;
-    for (const { key, value } of records) length += headBytes + key.length + (value?.length ?? 0);
+  #add(kind: number, records: readonly StoreWrite[], packed: PackedWrites = []): Promise<void> {
+    let length = packed.reduce((sum, part) => sum + part.length, 0);
+    for (const { key, value } of records)
+      length += packedHeadBytes + key.length + (value?.length ?? 0);
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ kind, records, length, resolve, reject });
+      this.#waiting.push({ packed, kind, records, length, resolve, reject });
       this.#committing ??= this.#commitAll();
     });
   }
@@ -114,17 +124,21 @@ function takeFitting(waiting: Change[]): Change[] {
   return waiting.splice(0, count);
 }
 
-/** Writes each record as its head, its key and its value. `commit` in io/io-program.ts reads them. */
+/** Writes the changes as ports/packed-writes.ts describes. `commit` in io/io-program.ts reads them. */
 function pack(changes: readonly Change[], bytes: Uint8Array): void {
   const head = new DataView(bytes.buffer);
   let at = 0;
-  for (const { kind, records } of changes) {
+  for (const { packed, kind, records } of changes) {
+    for (const part of packed) {
+      // `set` copies to shared memory byte by byte, unless both sides are aligned.
+      if (part.length > 0) Buffer.from(bytes.buffer, at, part.length).fill(part);
+      at += part.length;
+    }
     for (const { key, value } of records) {
-      head.setUint8(at, value === undefined ? kinds.remove : kind);
-      head.setUint16(at + 1, key.length);
-      head.setUint32(at + 3, value?.length ?? 0);
-      bytes.set(key, at + headBytes);
-      at += headBytes + key.length;
+      const own = value === undefined ? packedKinds.remove : kind;
+      writePackedHead(head, at, own, key.length, value?.length ?? 0);
+      bytes.set(key, at + packedHeadBytes);
+      at += packedHeadBytes + key.length;
       if (value !== undefined) bytes.set(value, at);
       at += value?.length ?? 0;
     }

@@ -3,9 +3,9 @@
  * referenced once, and its keys are sorted and within the parent's bounds.
  */
 
+import type { Span } from '../../base/record-sum.ts';
 import { type FoundValue, Page, type Pages } from './page.ts';
 import type { TreeHeader } from './page-file.ts';
-import type { Span } from './record-form.ts';
 
 /** Deeper than any valid tree. */
 const depthMax = 32;

@@ -1,0 +1,75 @@
+/**
+ * Writes a flush. An ordinary one is a single transaction. A huge one is staged and written in slices
+ * (long-batch.ts), because LMDB needs memory and free disk space for every page that a transaction changes.
+ */
+import { has } from '../../base/prototypes.ts';
+import {
+  type PackedWrites,
+  packedEnd,
+  packedHeadBytes,
+  packedKeyEnd,
+} from '../../ports/packed-writes.ts';
+import type { LongBatch } from '../../ports/store.ts';
+import { scratchBytes } from '../io/io-threads.ts';
+import type { Pacer } from '../process/pacer.ts';
+import { countKeys } from './database.ts';
+import { writeLongBatch } from './long-batch.ts';
+import type { OpenFile } from './open-file.ts';
+
+/** The existing pages that one transaction may change: 24 MiB if they have the usual size. */
+const pagesMax = 6_000;
+/** Index entries fill a page with about twice as many, and records of history with half. */
+const rowsPerPage = 32;
+const samples = 32;
+
+/** @param isClosing see {@link writeLongBatch} */
+export async function writeFlush(
+  file: OpenFile,
+  batch: LongBatch,
+  isClosing: () => boolean,
+  pacer: Pacer,
+): Promise<void> {
+  const count = (has(batch, 'size') ? batch.size : undefined) ?? Number.POSITIVE_INFINITY;
+  const steps = has(batch, 'pack') && count <= file.writer.packedCountMax && batch.pack?.();
+  const parts = steps ? await packed(steps, pacer) : undefined;
+  if (parts === undefined || isHuge(file, parts, count))
+    await writeLongBatch(file, batch, isClosing, pacer);
+  else await file.writer.writePacked(parts);
+}
+
+async function packed(steps: Iterator<void, PackedWrites>, pacer: Pacer): Promise<PackedWrites> {
+  for (;;) {
+    const { done, value } = steps.next();
+    if (done === true) return value;
+    await pacer.next();
+  }
+}
+
+function isHuge(file: OpenFile, parts: PackedWrites, count: number): boolean {
+  const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+  if (bytes > scratchBytes) return true;
+  return count > pagesMax && changedPages(file, parts, count) > pagesMax;
+}
+
+/**
+ * An estimate from the stored rows between consecutive writes. Writes with half a page of rows between
+ * them change one page for every two, and those with a page or more change one each.
+ */
+function changedPages(file: OpenFile, parts: PackedWrites, count: number): number {
+  const stride = Math.floor(count / samples);
+  let pages = 0;
+  let index = 0;
+  for (const part of parts) {
+    for (let at = 0; at < part.length; at = packedEnd(part, at)) {
+      const next = packedEnd(part, at);
+      if (++index % stride !== 0 || next === part.length) continue;
+      const rows = countKeys(file.database, keyAt(part, at), keyAt(part, next), rowsPerPage);
+      pages += (stride * rows) / rowsPerPage;
+    }
+  }
+  return pages;
+}
+
+function keyAt(part: Uint8Array, at: number): Uint8Array {
+  return part.subarray(at + packedHeadBytes, packedKeyEnd(part, at));
+}
