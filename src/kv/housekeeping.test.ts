@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
 import type { Done } from '../ports/callbacks.ts';
 import type { Space } from '../ports/disk.ts';
@@ -48,6 +48,7 @@ function keeping(more: Partial<Init> = {}) {
     machine: {
       model,
       writeSoon: () => () => true,
+      watchWrite: () => () => true,
       shrink: (done: Done) =>
         done(size.usedBytes < volume.freeBytes ? null : new QuorateError('disk-full', 'no space')),
       isComplete: true,
@@ -86,8 +87,34 @@ function keeping(more: Partial<Init> = {}) {
     for (const listener of listeners) listener({ command: { type: 'put' } });
   };
   const { machine, proposer } = init;
-  return { housekeeping, size, log, machine, model, proposer, volume, alarms, lines, pass, write };
+  const compact = (): void => {
+    Object.assign(model, {
+      compacting: true,
+      compactionStep: () => !Object.assign(model, { compacting: false }),
+    });
+    for (const listener of listeners) listener({ command: { type: 'compact' } });
+  };
+  const state = { housekeeping, size, log, machine, model, proposer, volume, alarms, lines };
+  return { ...state, pass, write, compact };
 }
+
+test.each([
+  ['a busy store flushes it by itself', { isBusy: true, usedBytes: 0 }, [0, 0]],
+  ['an idle store flushes it a little later', { isBusy: false, usedBytes: 0 }, [0, 1]],
+  ['a nearly full store flushes it at once', { isBusy: false, usedBytes: 0.7 * 2 ** 31 }, [1, 1]],
+])('after history was removed, %s', async (_, { isBusy, usedBytes }, expected) => {
+  const { machine, volume, size, pass, compact } = keeping();
+  const writeSoon = vi.spyOn(machine, 'writeSoon');
+  Object.assign(volume, { freeBytes: 2 ** 34, totalBytes: 2 ** 35 });
+  machine.watchWrite = () => () => isBusy;
+  size.usedBytes = usedBytes;
+  await pass(250);
+  compact();
+  await pass(500);
+  const soon = writeSoon.mock.calls.length;
+  await pass(5_000);
+  expect([soon, writeSoon.mock.calls.length]).toEqual(expected);
+});
 
 test('writes in flight count against the free disk space', async () => {
   const { housekeeping, proposer, pass } = keeping();

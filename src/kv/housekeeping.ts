@@ -42,6 +42,8 @@ const FREE_AGAIN = 0.1;
  * requires, still finds it active.
  */
 const FREE_MS = 5_000;
+/** How long removed history may wait for a flush. A busy store flushes sooner by itself. */
+const SWEPT_FLUSH_MS = 2_000;
 const SHRINK_EVERY_MS = 10_000;
 /** As in etcd, revision-based compaction runs every five minutes. */
 const REVISION_MODE_EVERY_MS = 300_000;
@@ -59,6 +61,8 @@ export class Housekeeping {
   readonly #volume: VolumeSpace;
   /** Whether the store's size reflects the last compaction. */
   #isCompactionWritten = (): boolean => true;
+  /** When removed history is flushed at the latest. */
+  #flushesAtMs = Number.POSITIVE_INFINITY;
   /** When enough space became free during the current alarm. */
   #freeSinceMs: number | undefined;
   /** Whether the store has exceeded this quota, and not fallen well below it since. */
@@ -106,11 +110,12 @@ export class Housekeeping {
     this.#quotaBytes = init.quotaBytes;
     this.#autoCompaction = init.autoCompaction;
     this.#compactedMs = init.clock.monotonicMs();
+    const needsSpace = () => log.savesSpace || this.#usedBytes > HURRY_FROM * init.quotaBytes;
     this.#sweeper = new HistorySweeper({
       machine: init.machine,
       clock: init.clock,
-      needsSpace: () => log.savesSpace || this.#usedBytes > HURRY_FROM * init.quotaBytes,
-      onSwept: () => this.#forceFlush(),
+      needsSpace,
+      onSwept: () => this.#swept(needsSpace()),
     });
     const stopHearing = init.machine.onApplied(({ command, byMember }) => {
       if (this.#isIdle) this.#schedule(false);
@@ -182,6 +187,7 @@ export class Housekeeping {
    */
   async compacted(): Promise<void> {
     await this.#sweeper.finish();
+    this.#flushSwept();
     // Wait for the store to flush the removals, which happens shortly after.
     for (let turn = 0; turn < STORE_TURNS_MAX && !this.#closed; turn++) {
       this.#usedBytes = this.#machine.model.size().usedBytes;
@@ -296,6 +302,7 @@ export class Housekeeping {
     if (this.hasAlarm && !this.#raisedByHand) this.#checkSpace();
     else this.#freeSinceMs = undefined;
     this.#alarmIfFull();
+    if (this.#clock.monotonicMs() >= this.#flushesAtMs) this.#flushSwept();
     this.#compactByItself();
     this.#shrinkByItself();
   }
@@ -361,9 +368,17 @@ export class Housekeeping {
     }
   }
 
-  /** Forces a flush. Removed records count as used until then, and an idle store flushes rarely. */
-  #forceFlush(): void {
-    this.#isCompactionWritten = this.#machine.writeSoon();
+  #swept(needsSpace: boolean): void {
+    this.#isCompactionWritten = this.#machine.watchWrite();
+    this.#flushesAtMs = Math.min(this.#flushesAtMs, this.#clock.monotonicMs() + SWEPT_FLUSH_MS);
+    if (needsSpace) this.#flushSwept();
+  }
+
+  /** Removed records count as used until they are flushed, and an idle store flushes rarely. */
+  #flushSwept(): void {
+    this.#flushesAtMs = Number.POSITIVE_INFINITY;
+    if (this.#closed || this.#isCompactionWritten()) return;
+    this.#machine.writeSoon();
     void this.#proposer.readIndex().catch(() => {});
   }
 

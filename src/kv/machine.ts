@@ -89,7 +89,8 @@ export class KvMachine implements Machine {
   #prepared: { readonly index: number; readonly decoded: IdentifiedCommand } | undefined;
   #isComplete = true;
   #keyChanges = 0;
-  /** Sequence numbers of the latest flush that was requested, and of the latest completed. */
+  /** Sequence numbers of the latest flush that was started, requested and completed. */
+  #started = 0;
   #wanted = 0;
   #written = 0;
   readonly #applied = new Set<(applied: AppliedCommand) => void>();
@@ -109,9 +110,9 @@ export class KvMachine implements Machine {
       prepare: (isHurried) => this.saveSome(isHurried),
       flush: (mark, done, mayPause) => {
         this.#save();
-        const wanted = this.#wanted;
+        const number = ++this.#started;
         const flushed: Done = (error) => {
-          if (error === null) this.#written = wanted;
+          if (error === null) this.#written = number;
           done(error);
         };
         storage.flush(mark, flushed, () => !this.#needsFlush() && mayPause?.() === true);
@@ -205,9 +206,14 @@ export class KvMachine implements Machine {
    * @returns a function that reports whether the flush has completed
    */
   writeSoon(): () => boolean {
-    if (this.kept === undefined) return () => true;
-    const wanted = ++this.#wanted;
-    return () => this.#written >= wanted;
+    if (this.kept !== undefined) this.#wanted = this.#started + 1;
+    return this.watchWrite();
+  }
+
+  /** Returns a function that reports whether the changes so far have been flushed. */
+  watchWrite(): () => boolean {
+    const started = this.#started;
+    return () => this.kept === undefined || this.#written > started;
   }
 
   /** Returns unused space in the store's files to the file system. */

@@ -1,9 +1,10 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { AssertionError } from '../base/assert.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { World } from '../sim/world.ts';
 import { LayeredStore } from './layered-store.ts';
+import { Run } from './run.ts';
 import { StagedLayer } from './staged-layer.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -169,6 +170,25 @@ test('a full buffer stays full while its failed flush is retried', () => {
   expect(place.layer.pressure()).toBe('full');
 });
 
+test('flushes that keep failing on a full disk lose nothing, and leave no more layers to read', () => {
+  const place = new Place(10);
+  place.flush(1);
+  const get = vi.spyOn(Run.prototype, 'get');
+  for (let at = 0; at < 20; at++) {
+    place.put('a', `${at}`);
+    place.layer.append(bytes(`r${100 + at}`), bytes('x'));
+    place.layer.commit();
+    place.node.volume.failNext({ operation: 'write', code: 'disk-full' });
+    expect(() => place.flush(2)).toThrow('simulated');
+  }
+  expect(place.layer.get(bytes('none'))).toBeUndefined();
+  expect(get).toHaveBeenCalledTimes(1);
+  get.mockRestore();
+  place.flush(2);
+  place.crash();
+  expect(place.all().split(' ')).toEqual(['a=19', ...Array(20).fill(expect.stringMatching(/^r/))]);
+});
+
 test('after one failed disk sync, every later flush fails', () => {
   const place = new Place(7);
   place.put('a', '1');
@@ -230,6 +250,7 @@ test('a flush that has to wait for a restore to clear the old data writes the st
 
 const step = fc.oneof(
   { weight: 12, arbitrary: fc.record({ put: fc.nat({ max: 40 }) }) },
+  { weight: 8, arbitrary: fc.record({ append: fc.constantFrom(0, 0, 30, 1_500) }) },
   { weight: 5, arbitrary: fc.record({ remove: fc.nat({ max: 40 }) }) },
   { weight: 5, arbitrary: fc.constant('commit' as const) },
   { weight: 2, arbitrary: fc.constant('rollback' as const) },
@@ -288,7 +309,14 @@ test('behaves like a map, and recovers the state of its last flush after a crash
           if ('put' in does) {
             place.put(`k${does.put}`, `${at}`);
             present.set(`k${does.put}`, `${at}`);
+          } else if ('append' in does) {
+            const [key, value] = [`r${1_000 + at}`, `${at}`.padEnd(does.append, '.')];
+            place.layer.append(bytes(key), bytes(value));
+            present.set(key, value);
           } else if ('remove' in does) {
+            const appended = `r${1_000 + at - does.remove}`;
+            place.remove(appended);
+            present.delete(appended);
             place.remove(`k${does.remove}`);
             present.delete(`k${does.remove}`);
           } else if ('staged' in does) {

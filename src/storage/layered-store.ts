@@ -71,6 +71,9 @@ const entryOverheadBytes = 200;
 /** The usual size of a decoded entry once it is encoded. */
 const decodedEntryBytes = 64;
 
+/** What a removal needs, if the number of entries does not matter. Expiring history makes one per put. */
+const removalOverheadBytes = 32;
+
 const markKey = Uint8Array.of(0);
 
 /** Implements the engine's `Kept` interface (on-disk state) for the state machine that uses it. */
@@ -187,7 +190,7 @@ export class LayeredStore implements StoreView {
     // `memoryStore` never flushes, so it would keep each needless tombstone forever.
     if (this.#mark === undefined) {
       this.#changes++;
-      this.#activeBytes -= entryBytes(key, this.#active.delete(key));
+      this.#activeBytes -= this.#entryBytes(key, this.#active.delete(key));
       if (this.get(key) === undefined) return;
     }
     this.#set(key, null, true);
@@ -219,7 +222,7 @@ export class LayeredStore implements StoreView {
     this.#undo.takeBack((key, before) => {
       const after =
         before === undefined ? this.#active.delete(key) : this.#active.revert(key, before);
-      this.#activeBytes += entryBytes(key, before) - entryBytes(key, after);
+      this.#activeBytes += this.#entryBytes(key, before) - this.#entryBytes(key, after);
     });
     this.#changes++;
   }
@@ -384,8 +387,16 @@ export class LayeredStore implements StoreView {
     let before: Layered | undefined;
     if (isBorrowed) before = this.#active.copy(key, value);
     else before = this.#restoring ? this.#active.link(key, value) : this.#active.set(key, value);
-    this.#activeBytes += entryBytes(key, value) - entryBytes(key, before);
+    this.#activeBytes += this.#entryBytes(key, value) - this.#entryBytes(key, before);
     if (!this.#restoring && !isBorrowed) this.#undo.add(key, before);
+  }
+
+  /** The size counted for a table's entry, or 0 if `value` is undefined. `| 0` keeps V8 on integers. */
+  #entryBytes(key: Uint8Array, value: Layered | undefined): number {
+    if (value === undefined) return 0;
+    const isLight = value === null && this.#takesLargeBatches;
+    const overheadBytes = isLight ? removalOverheadBytes : entryOverheadBytes;
+    return (overheadBytes + key.length + (value?.length ?? 0)) | 0;
   }
 
   /** Empties the store, hiding its contents until that completes. */
@@ -520,11 +531,6 @@ function firstIn(layers: readonly LayerView[], key: Uint8Array): Layered | undef
     if (found !== undefined) return found;
   }
   return undefined;
-}
-
-/** The size counted for a layer entry, or 0 if `value` is undefined. `| 0` keeps V8 on integers. */
-function entryBytes(key: Uint8Array, value: Layered | undefined): number {
-  return value === undefined ? 0 : (entryOverheadBytes + key.length + (value?.length ?? 0)) | 0;
 }
 
 /** Whether a raw store, not yet wrapped in a `LayeredStore`, holds a complete state. */

@@ -1,0 +1,82 @@
+import { expect, test } from 'vitest';
+import { ModelWorld } from '../../test/mvcc/model-world.ts';
+import { all, bytes, show } from '../../test/mvcc/requests.ts';
+import { Heads, headsMax } from './heads.ts';
+import { KeyWriter } from './key-writer.ts';
+import { indexPrefix, prefixed } from './layout.ts';
+import { partsOf } from './model-parts.ts';
+
+function flushedWorld(): ModelWorld {
+  const world = new ModelWorld();
+  world.flush(1);
+  return world;
+}
+
+const put = ({ model }: ModelWorld, ...keys: string[]) =>
+  model.change(
+    keys.map((key) => ({ key: bytes(key), value: bytes(`${model.revision}`), lease: 0n })),
+  );
+const rows = (view: Pick<ModelWorld['store'], 'range'>): string[] =>
+  Array.from(view.range({}), ({ key, value }) => Buffer.concat([key, value]).toString('hex'));
+
+test('a rollback takes back changed, new, deleted and dropped heads, and their history', () => {
+  const world = flushedWorld();
+  put(world, 'flushed', 'dropped');
+  world.flush(2);
+  put(world, 'changed', 'deleted', 'dropped');
+  world.model.save();
+  const { store } = world;
+  const [before, bytesBefore] = [rows(store), store.layerBytes];
+  const writer = new KeyWriter(partsOf(store));
+  for (const key of ['flushed', 'changed', 'new']) writer.put(bytes(key), bytes('x'), 0n);
+  writer.remove(bytes('deleted'));
+  store.remove(prefixed(indexPrefix, bytes('dropped')));
+  expect(rows(store)).not.toEqual(before);
+  store.rollback();
+  expect([rows(store), store.layerBytes, store.uncommitted]).toEqual([before, bytesBefore, false]);
+  world.flush(3);
+  world.crash();
+  expect(rows(world.store)).toEqual(before);
+});
+
+test('a write that only reaches the heads and the run counts as uncommitted', () => {
+  const { store } = flushedWorld();
+  new KeyWriter(partsOf(store)).put(bytes('a'), bytes('x'), 0n);
+  expect(() => store.snapshot()).toThrow('during a command');
+});
+
+test('a snapshot keeps its entries while they are overwritten and their buffers are reused', () => {
+  const world = flushedWorld();
+  const keys = Array.from({ length: 1_200 }, (_, at) => `${at}`.padEnd(250));
+  put(world, ...keys);
+  world.startFlush(2);
+  put(world, ...keys);
+  const [snapshot, before] = [world.store.snapshot(), rows(world.store)];
+  world.world.runUntil(() => world.store.mark()?.position.index === 2, { limitMs: 1_000 });
+  for (const index of [3, 4]) {
+    put(world, ...keys);
+    world.flush(index);
+  }
+  expect(rows(snapshot).join()).toBe(before.join());
+});
+
+test('a scan changes nothing, so it may run inside another', () => {
+  const world = flushedWorld();
+  put(world, 'a', 'b', 'c');
+  const bytesBefore = world.store.layerBytes;
+  const counts = Array.from(world.store.range({}), () => rows(world.store).length);
+  expect(counts).toEqual(counts.map(() => counts.length));
+  expect(world.store.layerBytes).toBe(bytesBefore);
+});
+
+test('keys beyond the limit go to the table, and a flush makes room again', () => {
+  const world = flushedWorld();
+  const heads = Heads.of(world.store);
+  put(world, ...Array.from({ length: headsMax }, (_, at) => `k${at}`), 'beyond');
+  expect([heads.size, heads.find('beyond')]).toEqual([headsMax, undefined]);
+  world.flush(2);
+  put(world, 'beyond');
+  expect([heads.size, heads.find('beyond')?.version]).toEqual([1, 2]);
+  const { kvs, count } = world.model.range(all({ limit: 1 }));
+  expect([show(kvs[0]!), count]).toEqual([expect.stringContaining('beyond'), headsMax + 1]);
+});

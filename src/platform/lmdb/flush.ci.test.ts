@@ -1,0 +1,91 @@
+import fs from 'node:fs';
+import os from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { commitOnThreads } from '../../../test/ports/commit-threads.ts';
+import { act, ask, untilReal } from '../../../test/ports/harness.ts';
+import type { OrderedStore } from '../../ports/store.ts';
+import { LayeredStore } from '../../storage/layered-store.ts';
+import { NodeStores } from '../files/node-stores.ts';
+import { RecordWriter } from './record-writer.ts';
+
+const world = { until: untilReal };
+const keyOf = (at: number, prefix = 1) => Uint8Array.of(prefix, at >> 16, at >> 8, at);
+
+async function opened(root: string) {
+  const raw = await ask<OrderedStore>(world, (then) => new NodeStores(root).open('kv', then));
+  const store = new LayeredStore(raw);
+  const spies = (['write', 'writePacked', 'keepForm'] as const).map((name) =>
+    vi.spyOn(RecordWriter.prototype, name),
+  );
+  let index = store.mark()?.position.index ?? 0;
+  /** Returns the number of writes that LMDB got. */
+  const flush = async (): Promise<number> => {
+    store.commit();
+    for (const spy of spies) spy.mockClear();
+    const mark = { position: { index: ++index, term: 1 }, state: new Uint8Array(0) };
+    await act(world, (done) => store.flush(mark, done));
+    return spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0);
+  };
+  return { raw, store, flush, close: () => act(world, (done) => store.close(done)) };
+}
+
+function folder(): string {
+  const root = fs.mkdtempSync(join(os.tmpdir(), 'quorate-flush-'));
+  onTestFinished(() => {
+    vi.restoreAllMocks();
+    fs.rmSync(root, { recursive: true });
+  });
+  return root;
+}
+
+describe.each([
+  ["in libuv's pool", () => {}],
+  ['on an I/O thread', commitOnThreads],
+])('%s', (_name, setUp) => {
+  test('a flush that is due is one transaction, also the first of a store', async () => {
+    setUp();
+    const root = folder();
+    const { store, flush, close } = await opened(root);
+    let count = 0;
+    for (const _ of [1, 2]) {
+      for (; store.pressure() === 'little'; count++) {
+        store.put(keyOf(count % 1_000), keyOf(count));
+        store.append(keyOf(count, 9), new Uint8Array(200).fill(count));
+      }
+      store.remove(keyOf(count - 1, 9));
+      expect(await flush()).toBe(1);
+    }
+    const rows = (of: LayeredStore) => Array.from(of.range({}), ({ value }) => value[0]).join();
+    const before = rows(store);
+    await close();
+    const again = await opened(root);
+    expect(rows(again.store)).toBe(before);
+    expect(again.store.get(keyOf(count - 2, 9))).toEqual(new Uint8Array(200).fill(count - 2));
+    expect(again.store.get(keyOf(count - 1, 9))).toBeUndefined();
+    await again.close();
+  });
+
+  test('a flush of many megabytes is written in slices', async () => {
+    setUp();
+    const { store, flush, close } = await opened(folder());
+    for (let at = 0; at < 100; at++) store.put(keyOf(at), new Uint8Array(100_000).fill(at));
+    expect(await flush()).toBeGreaterThan(10);
+    expect(store.get(keyOf(99))?.at(-1)).toBe(99);
+    await close();
+  });
+});
+
+test('a flush is written in slices if its keys are scattered over many pages', async () => {
+  commitOnThreads();
+  const { store, flush, close } = await opened(folder());
+  const write = (count: number, step: number): Promise<number> => {
+    for (let at = 0; at < count; at++) store.put(keyOf(at * step), keyOf(step));
+    return flush();
+  };
+  await write(260_000, 1);
+  expect(await write(8_000, 2)).toBe(1);
+  expect(await write(8_000, 32)).toBeGreaterThan(10);
+  expect(store.get(keyOf(64))).toEqual(keyOf(32));
+  await close();
+});
