@@ -8,6 +8,7 @@ export const sizedFiles = [
   'test/cluster/deploys/stored-schedules.ci.test.ts',
   'test/compat/cluster.ci.test.ts',
   'test/compat/generated-programs.ci.test.ts',
+  'test/compat/stored-histories.ci.test.ts',
   'test/compat/rollback.ci.test.ts',
   'test/compat/upgrade.ci.test.ts',
   'test/console/demo.ci.test.ts',

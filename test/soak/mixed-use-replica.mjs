@@ -20,6 +20,8 @@ await runService(options, async ({ store, server }) => {
   const done = store.keyspace('done/', json());
   const receipts = store.queue('receipts', json());
   const orders = store.workflow('orders');
+  const pages = store.sharedCache('pages', json(), { bytesMax: 4 * 2 ** 20 });
+  const reminders = store.queue('reminders', json(), { schedules: true });
   const till = await store.machine(
     'till',
     machine({
@@ -31,11 +33,20 @@ await runService(options, async ({ store, server }) => {
           writes.push(receipts, id);
         },
       },
-      queries: { all: ({ payments, count }) => ({ payments: [...payments.keys()], count }) },
+      queries: {
+        all: ({ payments, count }) => ({ payments: [...payments.keys()], count }),
+        count: ({ count }) => count,
+      },
     }),
   );
 
   void receipts.work((id, { writes }) => writes.put(`done/${id}`, 'true'));
+  void reminders.work((user, { writes }) => writes.put(`done/reminded-${user}`, 'true'));
+  const viewed = Array.from({ length: 20 }, () => 0);
+  for (const viewer of viewed.keys())
+    void (async () => {
+      for await (const count of till.live.count()) viewed[viewer] = count;
+    })();
   void orders.work(
     async (id, run) => {
       await run.step('charge', (step) => `receipt ${step.id}`);
@@ -60,7 +71,9 @@ await runService(options, async ({ store, server }) => {
   app.get('/books', async (_request, response) => {
     const finished = [];
     for await (const { key } of done.entries()) finished.push(key);
-    response.json({ ...(await till.queries.all()), finished });
+    const reminded = [];
+    for await (const { id } of reminders.schedules.list()) reminded.push(id);
+    response.json({ ...(await till.queries.all()), finished, reminded, viewed });
   });
 
   app.use(async (request, response, next) => {
@@ -78,10 +91,14 @@ await runService(options, async ({ store, server }) => {
   );
   app.get('/cart', async (request, response) => {
     const { cart = null } = Object(request.session);
-    response.json({ cart, cents: await prices.getOrSet(`${cart % 50}`, async () => 400) });
+    const page = Object(await pages.get(`${request.get('x-user')}`)).cart;
+    response.json({ cart, page, cents: await prices.getOrSet(`${cart % 50}`, async () => 400) });
   });
-  app.put('/cart/:number', (request, response) => {
-    Object.assign(request.session, { cart: Number(request.params.number) });
+  app.put('/cart/:number', async (request, response) => {
+    const [user, cart] = [`${request.get('x-user')}`, Number(request.params.number)];
+    Object.assign(request.session, { cart });
+    await pages.set(user, { cart, html: 'x'.repeat(30_000) }, { ttlMs: 600_000 });
+    await reminders.schedules.put(user, user, { everyMs: 60_000 });
     response.json(null);
   });
   app.put('/payments/:id', async ({ params: { id } }, response) => {

@@ -13,7 +13,8 @@ import { Program } from '../processes/program.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { soakDurationMs } from './duration.ts';
 
-const anonymousMibMax = 160;
+/** The second term is the shared cache's `bytesMax`. */
+const anonymousMibMax = 160 + 4;
 const requestEveryMs = 100;
 const replaceEveryMs = Math.min(180_000, soakDurationMs / 4);
 const userCount = 200;
@@ -108,6 +109,7 @@ class Ledger {
     cart: 0,
   }));
   sent = 0;
+  readonly pages = { hits: 0, misses: 0, stale: 0 };
 
   async send(replicas: readonly Replica[]): Promise<void> {
     const number = ++this.sent;
@@ -124,7 +126,11 @@ class Ledger {
       } else if (number % 10 === 2) {
         await call(replica, 'PUT', `/orders/order${number}`, user);
         this.orders.push(`order${number}`);
-      } else await call(replica, 'GET', '/cart', user);
+      } else {
+        const { page } = await call(replica, 'GET', '/cart', user);
+        if (page === undefined) this.pages.misses++;
+        else this.pages[page < user.cart ? 'stale' : 'hits']++;
+      }
     } catch (error) {
       this.failures.push(`${replica.program.name}: ${String(error).slice(0, 300)}`);
     }
@@ -132,11 +138,16 @@ class Ledger {
   }
 
   async audit(replica: Replica): Promise<void> {
-    const { payments, count, finished } = await call(replica, 'GET', '/books');
+    const books = () => call(replica, 'GET', '/books');
+    const { payments, count, finished, reminded } = await books();
     const missing = (ids: string[], found: Set<string>) => ids.filter((id) => !found.has(id));
     expect(missing(this.payments, new Set(payments))).toEqual([]);
     expect(count, 'each payment was applied once').toBe(payments.length);
     expect(missing([...payments, ...this.orders], new Set(finished))).toEqual([]);
+    const buyers = this.users.filter(({ cart }) => cart > 0).map(({ name }) => name);
+    expect(missing(buyers, new Set(reminded))).toEqual([]);
+    expect(finished.some((id: string) => id.startsWith('reminded-'))).toBe(true);
+    await until('the live queries', async () => Math.min(...(await books()).viewed) === count);
     for (const user of this.users) {
       const { cart } = await call(replica, 'GET', '/cart', user);
       expect(cart ?? 0, user.name).toBeGreaterThanOrEqual(user.cart);
@@ -186,6 +197,9 @@ test('mixed use with replacements loses nothing, and stays within its memory', {
   const peaks = all.map(({ peakMib }) => Math.ceil(peakMib));
   report(`peaks in MiB: ${peaks.join(', ')}`);
   report([`${ledger.failures.length} of ${ledger.sent} failed`, ...ledger.failures].join('\n'));
+  report(`cached pages: ${JSON.stringify(ledger.pages)}`);
+  expect(ledger.pages.stale).toBe(0);
+  expect(ledger.pages.hits).toBeGreaterThan(0);
   await ledger.audit(serving[0]!);
   // A replica that starts from the bucket alone must have everything too.
   while (serving.length > 0) await deployment.stop(serving[0]!, 'SIGTERM');
