@@ -2,6 +2,7 @@
  * The replicated machine of the key-value service: the revisioned model, access control in front of
  * it, and the members' URLs, all in one store. The service listens to what is applied.
  */
+
 import { hasBehaviour } from '../base/behaviours.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -40,6 +41,7 @@ import {
   onlyKeepsTime,
   type TokenCommand,
 } from './command.ts';
+import { FlushCount } from './flush-count.ts';
 
 /** A command that took effect. */
 export interface AppliedCommand {
@@ -89,10 +91,7 @@ export class KvMachine implements Machine {
   #prepared: { readonly index: number; readonly decoded: IdentifiedCommand } | undefined;
   #isComplete = true;
   #keyChanges = 0;
-  /** Sequence numbers of the latest flush that was started, requested and completed. */
-  #started = 0;
-  #wanted = 0;
-  #written = 0;
+  readonly #flushes = new FlushCount();
   readonly #applied = new Set<(applied: AppliedCommand) => void>();
   readonly #replaced = new Set<() => void>();
 
@@ -110,9 +109,9 @@ export class KvMachine implements Machine {
       prepare: (isHurried) => this.saveSome(isHurried),
       flush: (mark, done, mayPause) => {
         this.#save();
-        const number = ++this.#started;
+        const written = this.#flushes.start();
         const flushed: Done = (error) => {
-          if (error === null) this.#written = number;
+          if (error === null) written();
           done(error);
         };
         storage.flush(mark, flushed, () => !this.#needsFlush() && mayPause?.() === true);
@@ -197,23 +196,19 @@ export class KvMachine implements Machine {
   /** Whether to flush early. Freed space counts only once it has been flushed to the store. */
   #needsFlush(): boolean {
     const lacksSpace = this.model.alarms.some(({ alarm }) => alarm === 'no-space');
-    const isWanted = this.#written < this.#wanted || (lacksSpace && this.#storage.layerBytes > 0);
+    const isWanted = this.#flushes.isOwed || (lacksSpace && this.#storage.layerBytes > 0);
     return isWanted && this.#storage.pressure() === 'little';
   }
 
-  /**
-   * Requests a flush of buffered changes in the group's next turns.
-   * @returns a function that reports whether the flush has completed
-   */
+  /** Like {@link KvMachine.watchWrite}, and requests a flush in the group's next turns. */
   writeSoon(): () => boolean {
-    if (this.kept !== undefined) this.#wanted = this.#started + 1;
+    this.#flushes.request();
     return this.watchWrite();
   }
 
   /** Returns a function that reports whether the changes so far have been flushed. */
   watchWrite(): () => boolean {
-    const started = this.#started;
-    return () => this.kept === undefined || this.#written > started;
+    return this.kept === undefined ? () => true : this.#flushes.watch();
   }
 
   /** Returns unused space in the store's files to the file system. */

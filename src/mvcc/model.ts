@@ -254,10 +254,7 @@ export class Model {
     return this.#parts.counts.count(from, to);
   }
 
-  /**
-   * The existing keys of a range; undefined if it has more than `limit` keys, counting deleted
-   * ones.
-   */
+  /** The existing keys of a range; undefined if it has more than `limit`, counting deleted ones. */
   keysOfShortRange(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] | undefined {
     const keys: Uint8Array[] = [];
     let left = limit;

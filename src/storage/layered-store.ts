@@ -4,14 +4,9 @@
  * batch, with a mark of the last applied command. The store therefore always holds the state at a
  * command boundary, and recovery replays the log from there.
  *
- * Reads check these layers in order:
- * 1. The *decoded* layer, if the state machine has installed one.
- * 2. The *active* table, to which `put` and `remove` write.
- * 3. The *run*, to which `append` writes.
- * 4. Earlier unflushed layers. {@link LayeredStore.adopt} adds a large command's staged writes here.
- * 5. The *frozen* layers. A flush freezes all others, writes them while new ones fill, and drops them.
- *
- * Writes belong to the current command until {@link LayeredStore.commit} or {@link LayeredStore.rollback}.
+ * Writes go to the *open* layers, and belong to the current command until {@link LayeredStore.commit} or
+ * {@link LayeredStore.rollback}. {@link LayeredStore.adopt} inserts a large command's staged writes below
+ * new open layers. A flush makes all of these *frozen*, writes them while the next ones fill, and drops them.
  *
  * Keys are 1 … 1900 bytes, and a leading zero byte is reserved. The layer takes ownership of the
  * buffers passed in, and callers must not modify those returned.
@@ -34,10 +29,10 @@ import type { DecodedLayer } from './decoded-layer.ts';
 import { joined, LayerBatch } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
+import { OpenLayers } from './open-layers.ts';
 import { Run } from './run.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
-import { UndoList } from './undo-list.ts';
-import { WriteTable } from './write-table.ts';
+import type { WriteTable } from './write-table.ts';
 
 /** The size limits of the memory layer. */
 export interface LayerLimits {
@@ -65,34 +60,18 @@ const longerBy = 8;
  */
 const freeRunFactor = 3;
 
-/** The most memory that an entry needs beyond its bytes: two objects and two array slots. */
-const entryOverheadBytes = 200;
-
-/** The usual size of a decoded entry once it is encoded. */
-const decodedEntryBytes = 64;
-
-/** What a removal needs, if the number of entries does not matter. Expiring history makes one per put. */
-const removalOverheadBytes = 32;
-
 const markKey = Uint8Array.of(0);
 
 /** Implements the engine's `Kept` interface (on-disk state) for the state machine that uses it. */
 export class LayeredStore implements StoreView {
   readonly #store: OrderedStore;
   readonly #limits: LayerLimits;
-  readonly #takesLargeBatches: boolean;
-  #active = new WriteTable();
-  #activeBytes = 0;
-  #decoded: DecodedLayer | undefined;
-  #run = new Run();
-  #committedRunSize = 0;
-  /** Unflushed layers committed before the active table was created, newest first. */
+  readonly #open: OpenLayers;
+  /** Unflushed layers that are no longer open, newest first. */
   #below: readonly LayerView[] = [];
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
-  /** The undo log of changes since the last commit. */
-  readonly #undo = new UndoList<Uint8Array, Layered>();
   #mark: StoreMark | undefined;
   /** Incremented by anything that invalidates an open iterator. */
   #changes = 0;
@@ -117,7 +96,9 @@ export class LayeredStore implements StoreView {
     assert(limits.muchBytes <= limits.fullBytes, 'muchBytes must not exceed fullBytes');
     this.#store = store;
     this.#limits = limits;
-    this.#takesLargeBatches = has(store, 'takesLargeBatches') && store.takesLargeBatches === true;
+    this.#open = new OpenLayers(
+      has(store, 'takesLargeBatches') && store.takesLargeBatches === true,
+    );
     const mark = store.get(markKey);
     if (mark !== undefined) this.#mark = decodeMark(mark);
     // Data without a stored log position (the mark) is left over from an unfinished restore.
@@ -126,14 +107,12 @@ export class LayeredStore implements StoreView {
 
   /** Installs the decoded layer. A store has at most one. */
   cover(layer: DecodedLayer): void {
-    assert(this.#decoded === undefined, 'the store already has a decoded layer');
-    this.#decoded = layer;
+    assert(this.#open.decoded === undefined, 'the store already has a decoded layer');
+    this.#open.decoded = layer;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    let found = this.#decoded?.get(key);
-    if (found === undefined) found = this.#active.get(key);
-    if (found === undefined) found = this.#run.get(key);
+    let found = this.#open.get(key);
     if (found === undefined) found = firstIn(this.#below, key);
     if (found === undefined) found = firstIn(this.#frozen, key);
     if (found !== undefined) return found ?? undefined;
@@ -146,8 +125,7 @@ export class LayeredStore implements StoreView {
    */
   range(range: StoreRange, above: readonly LayerView[] = []): IterableIterator<StorePair> {
     const changes = this.#changes;
-    const open = [this.#decoded, this.#active, this.#run].filter(hasEntries);
-    const layers = [...above, ...open, ...this.#below, ...this.#frozen];
+    const layers = [...above, ...this.#open.layers, ...this.#below, ...this.#frozen];
     const bounds = withoutMark(range);
     return new MergedIterator(
       layers.map((layer) => layer.cursor(bounds)),
@@ -166,10 +144,9 @@ export class LayeredStore implements StoreView {
   append(key: Uint8Array, value: Uint8Array): void {
     // A run cannot drop a removed entry, and `memoryStore`, which has no mark, never flushes it.
     const willBeFlushed = this.#mark !== undefined;
-    const fitsRun = value.length <= packedBytesMax && this.#run.endsBefore(key);
-    if (!willBeFlushed || !fitsRun) return this.put(key, value);
-    this.#changes++;
-    this.#run.add(key, value);
+    const mayUseRun = willBeFlushed && value.length <= packedBytesMax;
+    if (mayUseRun && this.#open.append(key, value)) this.#changes++;
+    else this.put(key, value);
   }
 
   /** Removes a key as part of the current command. The key need not exist. */
@@ -190,7 +167,7 @@ export class LayeredStore implements StoreView {
     // `memoryStore` never flushes, so it would keep each needless tombstone forever.
     if (this.#mark === undefined) {
       this.#changes++;
-      this.#activeBytes -= this.#entryBytes(key, this.#active.delete(key));
+      this.#open.forget(key);
       if (this.get(key) === undefined) return;
     }
     this.#set(key, null, true);
@@ -203,27 +180,19 @@ export class LayeredStore implements StoreView {
       "cannot adopt a command's writes while another command is uncommitted",
     );
     this.#settle();
-    this.#decoded?.clear();
+    this.#open.decoded?.clear();
     this.#below = [written, ...this.#below];
     this.#belowBytes += bytes;
   }
 
   /** Keeps the current command's changes. */
   commit(): void {
-    this.#undo.clear();
-    this.#committedRunSize = this.#run.size;
-    this.#decoded?.commit();
+    this.#open.commit();
   }
 
   /** Reverts all changes since the last commit, after a command was rejected. */
   rollback(): void {
-    this.#decoded?.rollback();
-    this.#run.truncate(this.#committedRunSize);
-    this.#undo.takeBack((key, before) => {
-      const after =
-        before === undefined ? this.#active.delete(key) : this.#active.revert(key, before);
-      this.#activeBytes += this.#entryBytes(key, before) - this.#entryBytes(key, after);
-    });
+    this.#open.rollback();
     this.#changes++;
   }
 
@@ -243,8 +212,7 @@ export class LayeredStore implements StoreView {
 
   /** Whether anything was changed since the last commit. */
   get uncommitted(): boolean {
-    const hasAppended = this.#run.size > this.#committedRunSize;
-    return !this.#undo.isEmpty || hasAppended || this.#decoded?.uncommitted === true;
+    return this.#open.uncommitted;
   }
 
   /**
@@ -274,27 +242,19 @@ export class LayeredStore implements StoreView {
     // Trigger a flush, which reports the failure.
     if (this.#failed() !== undefined) return 'much';
     // Frozen layers that failed with `disk-full` count until a retry succeeds, or each would admit more.
-    const gathered = this.#activeBytes + this.#belowBytes + this.#runWeight;
+    const gathered = this.#open.weight(freeRunFactor * this.#limits.muchBytes) + this.#belowBytes;
     const next = gathered + (this.#writing && !this.#didLastWriteFail ? 0 : this.#frozenBytes);
     if (next >= this.#limits.fullBytes * (this.#writesLong ? longerBy : 1)) return 'full';
     return gathered >= this.#limits.muchBytes ? 'much' : 'little';
-  }
-
-  /** What the run and the decoded layer add to the pressure, in bytes. */
-  get #runWeight(): number {
-    const { bytes, size } = this.#run;
-    if (this.#takesLargeBatches) return Math.max(0, bytes - freeRunFactor * this.#limits.muchBytes);
-    return bytes + entryOverheadBytes * (size + (this.#decoded?.changedCount ?? 0));
   }
 
   /** Returns a point-in-time view of the committed state. The caller must close it. */
   snapshot(): LayeredSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
     this.#hasSharedLayers = true;
-    const open = [this.#decoded, this.#active, this.#run].filter(hasEntries);
     const closed = [...this.#below, ...this.#frozen];
     const layers = [
-      ...open.map((layer) => layer.snapshot()),
+      ...this.#open.layers.map((layer) => layer.snapshot()),
       // This keeps a run's blocks from being reused.
       ...closed.map((layer) => (layer instanceof Run ? layer.snapshot() : layer)),
     ];
@@ -314,9 +274,7 @@ export class LayeredStore implements StoreView {
 
   /** The size of unflushed changes in bytes. */
   get layerBytes(): number {
-    const decodedBytes = decodedEntryBytes * (this.#decoded?.changedCount ?? 0);
-    const openBytes = decodedBytes + this.#activeBytes + this.#run.bytes;
-    return openBytes + this.#belowBytes + this.#frozenBytes;
+    return this.#open.bytes + this.#belowBytes + this.#frozenBytes;
   }
 
   /**
@@ -325,13 +283,11 @@ export class LayeredStore implements StoreView {
    */
   beginRestore(): void {
     this.#generation++;
-    this.#decoded?.clear();
-    this.#openLayers();
+    this.#open.clear();
     this.#below = [];
     this.#belowBytes = 0;
     this.#frozen = [];
     this.#frozenBytes = 0;
-    this.#undo.clear();
     this.#changes++;
     this.#mark = undefined;
     this.#restoring = true;
@@ -361,7 +317,8 @@ export class LayeredStore implements StoreView {
     assert(this.#restoring, 'no restore is in progress');
     this.commit();
     const isDue =
-      this.#activeBytes >= this.#limits.muchBytes || this.#active.size >= shortBatchMax.entries / 2;
+      this.#open.bytes >= this.#limits.muchBytes ||
+      this.#open.tableSize >= shortBatchMax.entries / 2;
     if (isDue) this.#write(undefined, done);
     else this.#later(done);
   }
@@ -383,20 +340,8 @@ export class LayeredStore implements StoreView {
       'a key is too long, empty, or begins with a zero byte',
     );
     this.#changes++;
-    this.#decoded?.drop(key);
-    let before: Layered | undefined;
-    if (isBorrowed) before = this.#active.copy(key, value);
-    else before = this.#restoring ? this.#active.link(key, value) : this.#active.set(key, value);
-    this.#activeBytes += this.#entryBytes(key, value) - this.#entryBytes(key, before);
-    if (!this.#restoring && !isBorrowed) this.#undo.add(key, before);
-  }
-
-  /** The size counted for a table's entry, or 0 if `value` is undefined. `| 0` keeps V8 on integers. */
-  #entryBytes(key: Uint8Array, value: Layered | undefined): number {
-    if (value === undefined) return 0;
-    const isLight = value === null && this.#takesLargeBatches;
-    const overheadBytes = isLight ? removalOverheadBytes : entryOverheadBytes;
-    return (overheadBytes + key.length + (value?.length ?? 0)) | 0;
+    if (isBorrowed) this.#open.set(key, value, 'copy');
+    else this.#open.set(key, value, this.#restoring ? 'link' : 'set');
   }
 
   /** Empties the store, hiding its contents until that completes. */
@@ -484,21 +429,12 @@ export class LayeredStore implements StoreView {
     this.#belowBytes = 0;
   }
 
-  /** Moves the changes of the three upper layers below them. */
+  /** Closes the open layers. */
   #settle(): void {
     this.#changes++;
-    const taken = this.#decoded?.takeChanged();
-    const layers = [taken, this.#active.snapshot(), this.#run].filter(hasEntries);
+    const { layers, bytes } = this.#open.take();
     this.#below = [...layers, ...this.#below];
-    this.#belowBytes += (taken?.bytes ?? 0) + this.#activeBytes + this.#run.bytes;
-    this.#openLayers();
-  }
-
-  #openLayers(): void {
-    this.#active = new WriteTable();
-    this.#activeBytes = 0;
-    this.#run = new Run();
-    this.#committedRunSize = 0;
+    this.#belowBytes += bytes;
   }
 
   #resume(): void {
@@ -519,10 +455,6 @@ function runOf(mark: StoreMark): Run {
   const run = new Run();
   run.add(markKey, encodeMark(mark));
   return run;
-}
-
-function hasEntries<Layer extends LayerView>(layer: Layer | undefined): layer is Layer {
-  return layer !== undefined && layer.size > 0;
 }
 
 function firstIn(layers: readonly LayerView[], key: Uint8Array): Layered | undefined {

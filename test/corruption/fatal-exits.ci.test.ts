@@ -44,5 +44,7 @@ test('a removed member reports why it exits', async () => {
   await ask(first!, 'cluster/member/remove', { ID });
   expect(await ended).toBe(0);
   // The last output can arrive after the exit.
-  await expect.poll(() => third!.log, { timeout: patienceMs }).toMatch(/\(removed-member\)\s*$/);
+  await expect
+    .poll(() => third!.log, { timeout: patienceMs })
+    .toMatch(/\(removed-member\)\nTo rejoin .*\s*$/);
 });
