@@ -236,10 +236,7 @@ export class KvMachine implements Machine {
     return () => this.#replaced.delete(listener);
   }
 
-  /**
-   * The permission checks for a caller. Using a queue worker's lease also needs access to its
-   * queues.
-   */
+  /** The permission checks for a caller. Using a worker's lease also needs access to its queues. */
   access(identity: AuthIdentity | undefined, features = allFeatures): Access {
     return new Access(this.rules, identity, (lease) => {
       const keys = this.leaseKeys(lease);
