@@ -1,6 +1,31 @@
 /**
- * What keeps one idempotency key to one effect when a retry cuts steps. It is a record beside the journal,
- * which only runs have that began a map, or were retried `from` a step. The stored layout must stay compatible.
+ * Decides which idempotency keys a run's steps get after `retry(id, { from, keys })`.
+ *
+ * Such a retry *cuts* the history: it removes the step `from` and what followed it. If a removed step had
+ * succeeded, another system knows its key. Running it again with that key must have no effect if the work
+ * still stands, but work that was undone needs a new key. The caller says which, and this file remembers it.
+ *
+ * Two things identify a step's work, and both are computed by the worker:
+ *
+ * - Its key names the run, the step and its occurrence, and ends in `~RENEWAL` once it has been renewed.
+ * - The ids of its children and pushes are hashes that include the item's `cuts`, which counts the
+ *   retries that have cut steps. So by default, a step that runs again pushes new items.
+ *
+ * For example, the step `charge` of `orders/42` succeeds, and the run is then retried three times from it:
+ *
+ * | Retry | `keys`   | Stored for `charge`               | Its next key           | Its pushes hash `cuts` as |
+ * |-------|----------|-----------------------------------|------------------------|---------------------------|
+ * |       |          | nothing                           | `orders/42/charge/0`   | 0                         |
+ * | 1     | `'new'`  | `{ renewal: 1, isRenewed: true }` | `orders/42/charge/0~1` | 1, the item's count       |
+ * | 2     | `'same'` | `{ renewal: 1, cuts: 1 }`         | `orders/42/charge/0~1` | 1, as stored              |
+ * | 3     | unset    | `{ renewal: 1 }`                  | `orders/42/charge/0~1` | 3, the item's count       |
+ *
+ * Keys in a `map()` contain their branch's number, or *slot*. If a map over [a, b] is cut and runs again over
+ * [b, c], numbering by position would give b the key of a. So the record also has a digest of each slot's
+ * item: b keeps slot 1, and c gets the new slot 2.
+ *
+ * The record is stored beside the journal, and only for a run that has begun a map or been cut. Its field
+ * names are a stored format.
  */
 import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -20,7 +45,7 @@ import {
 export const keyChoices = ['new', 'same'] as const;
 export type KeyChoice = (typeof keyChoices)[number];
 
-/** A branch of a map has a *slot*, which is in its path and so in its keys. At first, that is its index. */
+/** Which item of a map has which slot. Until the map is cut, an item's slot is its index. */
 export const mapListShape = is.object({
   path: is.text,
   /** For each slot that was ever used, the digest of its item. */
@@ -36,12 +61,13 @@ export type MapList = is.Infer<typeof mapListShape> & {
 
 /** What retries have decided for a step that had succeeded. */
 export interface StepKey {
-  /** The number of the latest retry that gave it a new key. */
+  /** The key's suffix: the number of the latest retry with `keys: 'new'` that cut this step. */
   readonly renewal?: number | undefined;
-  /** The latest retry that cut it had `keys: 'new'`. */
+  /** No later retry has cut it, so a child with a chosen id must start over too. */
   readonly isRenewed?: true;
-  /** After `keys: 'same'`: the item's `cuts` from which its pushes derive their ids, and its child. */
+  /** After `keys: 'same'`: the item's `cuts` when the step ran, which its pushes use instead of the current count. */
   readonly cuts?: number | undefined;
+  /** After `keys: 'same'`: the id of the child that the step had invoked. */
   readonly child?: ByteString | undefined;
 }
 
@@ -52,7 +78,7 @@ export interface StepKeys {
   readonly maps: Record<string, MapList>;
   /** The characters that `maps` takes. */
   mapsSize?: number | undefined;
-  /** The journal's last `order` at each retry that cut steps. */
+  /** For each cut, the `order` of the journal's latest outcome. It tells which cuts came after a step. */
   readonly cutsAt: number[];
 }
 
@@ -103,7 +129,7 @@ export function rejectIfKeysDiffer(items: Items, item: RecordItem): void {
   );
 }
 
-/** Call it when a retry cuts steps, before the item's `retries` and `cuts` count it. */
+/** Records a retry's choice for the steps that it cuts. Call it before the item's `retries` and `cuts` rise. */
 export function noteCut(
   items: Items,
   item: RecordItem,
@@ -119,33 +145,49 @@ export function noteCut(
     if (key !== undefined) keys.steps[keyOf(step)] = key;
   }
   keys.cutsAt.push(journalOf(items, item)!.ended);
-  const replayed = new Set(
-    plan.kept
-      .filter(isReplayed)
-      .flatMap(groupsOf)
-      .map(({ path }) => path),
-  );
-  for (const list of Object.values(keys.maps)) if (!replayed.has(list.path)) list.isOpen = true;
-  if (choice !== 'new') return;
-  // A failed child that starts over, because its payload has changed, repeats its succeeded steps too.
-  for (const { child } of plan.kept) if (child?.isDetached && child.isCut) child.isRenewed = true;
+  openCutMaps(keys, plan.kept);
+  if (choice === 'new') renewFailedChildren(plan.kept);
 }
 
+/** A map of which no step remains may come back with another list. */
+function openCutMaps({ maps }: StepKeys, kept: readonly Step[]): void {
+  const remainingGroups = kept.filter(isReplayed).flatMap(groupsOf);
+  const remainingPaths = new Set(remainingGroups.map(({ path }) => path));
+  for (const list of Object.values(maps)) if (!remainingPaths.has(list.path)) list.isOpen = true;
+}
+
+/** A failed child that starts over, because its payload has changed, repeats its succeeded steps too. */
+function renewFailedChildren(kept: readonly Step[]): void {
+  for (const { child } of kept) if (child?.isDetached && child.isCut) child.isRenewed = true;
+}
+
+/** What to store for a succeeded step that is cut. Undefined if there is nothing to remember. */
 function nextKeyOf(
-  { retries = 0, cuts = 0 }: RecordItem,
-  { steps, cutsAt }: StepKeys,
+  item: RecordItem,
+  keys: StepKeys,
   step: Step,
   choice: KeyChoice | undefined,
 ): StepKey | undefined {
-  if (choice === 'new') return { renewal: retries + 1, isRenewed: true };
-  const known = steps[keyOf(step)];
-  if (choice === undefined) return known && { renewal: known.renewal };
-  const { order = Number.POSITIVE_INFINITY, child } = step;
-  const cutsSince = cutsAt.length - 1 - cutsAt.findLastIndex((ended) => ended < order);
-  return { renewal: known?.renewal, cuts: known?.cuts ?? cuts - cutsSince, child: child?.id };
+  const earlier = keys.steps[keyOf(step)];
+  switch (choice) {
+    case 'new':
+      return { renewal: (item.retries ?? 0) + 1, isRenewed: true };
+    case 'same': {
+      const cuts = earlier?.cuts ?? (item.cuts ?? 0) - countCutsAfter(step, keys);
+      return { renewal: earlier?.renewal, cuts, child: step.child?.id };
+    }
+    case undefined:
+      return earlier && { renewal: earlier.renewal };
+  }
 }
 
-/** A retry also keeps patches, stopped steps and the links of failed children, although it cuts them. */
+/** How many earlier retries cut the run at a later step, after this one had ended. */
+function countCutsAfter({ order = Number.POSITIVE_INFINITY }: Step, { cutsAt }: StepKeys): number {
+  const cutsBefore = cutsAt.findLastIndex((latestOrder) => latestOrder < order) + 1;
+  return cutsAt.length - cutsBefore;
+}
+
+/** False for what a retry leaves in the journal even inside a cut: patches, stopped steps and links to failed children. */
 function isReplayed(step: Step): boolean {
   return step.kind !== 'patch' && step.stoppedBy === undefined && !isRewound(step);
 }

@@ -1,11 +1,23 @@
 /**
- * Relates this process's monotonic clock to the leader's cluster time. The leader reads its clock between
- * a request and its reply, which bounds the difference from both sides. Only the clocks' rates must agree.
+ * Tells what the leader's clock showed at a given moment of this process's monotonic clock. Only the two
+ * clocks' rates must agree.
+ *
+ * The unknown is the *offset*: cluster time minus monotonic time. The leader reads its clock between our
+ * request and its reply, and rounds down to a millisecond, so each round trip proves that
+ *
+ *     leaderMs - receivedMs  ≤  offset  <  leaderMs + 1 - sentMs
+ *
+ * For example, a request is sent at 100, and its reply, which says 5,002, arrives at 104. The offset is
+ * then between 4,898 and 4,903. A session that was read at 90 was read between 4,988 and 4,993 in cluster time.
+ *
+ * A slow round trip gives wide bounds, and replies are slow just when saves conflict. So the tightest upper
+ * bound is kept. If the next request is sent at 1,100 and the reply says 6,040, that proves only 4,941. The kept
+ * bound is better: 4,903, plus 0.5 for what the clocks can have drifted in that second.
  */
 import type { Core } from '../../runtime/core.ts';
 import type { CallOptions } from '../../runtime/options.ts';
 
-/** What the leader's clock showed at an earlier moment. */
+/** Bounds on what the leader's clock showed at an earlier moment. */
 export interface PastTime {
   readonly earliestMs: number;
   readonly latestMs: number;
@@ -19,8 +31,10 @@ interface Offset {
   readonly atMs: number;
 }
 
+type UpperBound = Offset & Pick<PastTime, 'sinceRevision'>;
+
 /** The most that NTP changes a clock's rate. */
-const drift = 0.0005;
+const driftRateMax = 0.0005;
 /** An older estimate may have drifted by milliseconds. */
 const estimateAgeMsMax = 10_000;
 
@@ -28,8 +42,7 @@ export class LeaderClock {
   readonly #core: Core;
   readonly #call: CallOptions;
   #estimate: Offset | undefined;
-  /** The tightest one so far, because replies are slow just when saves conflict. */
-  #upperBound: (Offset & Pick<PastTime, 'sinceRevision'>) | undefined;
+  #upperBound: UpperBound | undefined;
 
   constructor(core: Core, call: CallOptions) {
     this.#core = core;
@@ -60,21 +73,37 @@ export class LeaderClock {
       return executor.cluster.status(limits);
     });
     if (status?.mode !== 'native') return undefined;
-    const { nowMs, clockSinceRevision: sinceRevision = 0 } = status;
-    this.observe(nowMs);
-    const lowerMs = nowMs - clock.monotonicMs();
-    // Cluster time is rounded down.
-    const fresh = { ms: nowMs + 1 - sentMs, atMs: sentMs, sinceRevision };
-    const known = this.#upperBound?.sinceRevision === sinceRevision ? this.#upperBound : fresh;
-    const knownMs = withDrift(known, sentMs);
-    // Below the lower bound, a clock has stood still, as in a suspended machine.
-    const best = lowerMs <= knownMs && knownMs < fresh.ms ? known : fresh;
-    this.#upperBound = best;
-    const latestMs = pastMs + withDrift(best, pastMs);
-    return { earliestMs: pastMs + lowerMs, latestMs, sinceRevision };
+    const { nowMs: leaderMs, clockSinceRevision: sinceRevision = 0 } = status;
+    this.observe(leaderMs);
+    const receivedMs = clock.monotonicMs();
+    const lowerBoundMs = leaderMs - receivedMs;
+    const measured = { ms: leaderMs + 1 - sentMs, atMs: sentMs, sinceRevision };
+    const keepsBound = isBetter(this.#upperBound, measured, lowerBoundMs);
+    const upperBound = keepsBound ? this.#upperBound! : measured;
+    this.#upperBound = upperBound;
+    return {
+      earliestMs: pastMs + lowerBoundMs,
+      latestMs: pastMs + upperBoundAt(upperBound, pastMs),
+      sinceRevision,
+    };
   }
 }
 
-function withDrift({ ms, atMs }: Offset, forMs: number): number {
-  return ms + drift * Math.abs(forMs - atMs);
+/** Whether an earlier upper bound still holds, and is tighter than the one just measured. */
+function isBetter(
+  earlier: UpperBound | undefined,
+  measured: UpperBound,
+  lowerBoundMs: number,
+): boolean {
+  // An election in between may have stepped cluster time.
+  if (earlier?.sinceRevision !== measured.sinceRevision) return false;
+  const earlierMs = upperBoundAt(earlier, measured.atMs);
+  // The bounds cross if this process's clock has stood still, as in a suspended machine.
+  const isConsistent = lowerBoundMs <= earlierMs;
+  return isConsistent && earlierMs < measured.ms;
+}
+
+/** A bound loosens with the distance from its measurement, because the clocks drift apart. */
+function upperBoundAt({ ms, atMs }: UpperBound, timeMs: number): number {
+  return ms + driftRateMax * Math.abs(timeMs - atMs);
 }
