@@ -1,8 +1,9 @@
 /**
  * The README's table, which has the same columns for every system: the store against Redis and BullMQ,
- * and `openMember()` against hashicorp/raft. Every row keeps 96 operations in flight.
+ * on Redis and on Postgres, and `openMember()` against hashicorp/raft. Every row keeps 96 operations in flight.
  *
- * `npm run bench -- summary [--ms N] [--rounds N]`. Needs `redis-server` and Go.
+ * `npm run bench -- summary [--only REGEX] [--ms N] [--rounds N]`. Needs `redis-server` and Go, and Postgres for its row.
+ * `--only` matches the workloads `Write`, `Read`, `Job` and `Raft command`.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildHashicorp } from './member/hashicorp.ts';
 import { type Contender, Trio } from './member/trio.ts';
-import { durationMs } from './store/flags.ts';
+import { durationMs, only } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
 import {
   inTurns,
@@ -22,15 +23,18 @@ import {
   whole,
   withSystems,
 } from './store/rounds.ts';
-import { printVersions } from './store/servers.ts';
+import { hasPostgres, postgresTool, printVersions } from './store/servers.ts';
 import type { WorkerCommand } from './summary/worker.ts';
 
+const worker = new URL('./summary/worker.js', import.meta.url);
 const roundMs = durationMs / 3;
 const contenders = [
   { contender: 'quorate', name: 'Quorate' },
   { contender: 'single', name: 'default Redis' },
   { contender: 'synced', name: 'synced Redis' },
 ] as const;
+/** It takes part only in the row of jobs. */
+const postgres = { contender: 'postgres' } as const;
 
 function print(workload: string, names: readonly string[], results: readonly Round[][]): void {
   const shown = (value: number): string => (value < 10 ? value.toFixed(1) : whole(value));
@@ -41,16 +45,27 @@ function print(workload: string, names: readonly string[], results: readonly Rou
   }
 }
 
+async function printStoreRow(
+  row: WorkerCommand['row'],
+  names: readonly string[],
+  systems: readonly System<WorkerCommand>[],
+): Promise<void> {
+  // Warm up, and discard the result.
+  for (const { run } of systems) await run(() => ({ row, durationMs }));
+  const command = { row, durationMs: roundMs };
+  print(row, names, await inTurns(systems, (system) => measureRound(system, command)));
+}
+
 async function printStores(systems: readonly System<WorkerCommand>[]): Promise<void> {
+  const names = contenders.map(({ name }) => name);
   for (const { run } of systems) await run(() => ({ row: 'fill', durationMs: 0 }));
-  for (const row of ['Write', 'Read', 'Job'] as const) {
-    for (const { run } of systems) await run(() => ({ row, durationMs }));
-    const names = contenders.map(({ contender, name }) =>
-      row === 'Job' && contender !== 'quorate' ? `BullMQ, ${name}` : name,
-    );
-    const command = { row, durationMs: roundMs };
-    print(row, names, await inTurns(systems, (system) => measureRound(system, command)));
-  }
+  for (const row of ['Write', 'Read'] as const)
+    if (only.test(row)) await printStoreRow(row, names, systems);
+  if (!only.test('Job')) return;
+  const jobNames = names.map((name) => (name === 'Quorate' ? name : `BullMQ, ${name}`));
+  await withSystems<WorkerCommand, void>(worker, hasPostgres() ? [postgres] : [], (more) =>
+    printStoreRow('Job', [...jobNames, 'BullMQ 6, Postgres'], [...systems, ...more]),
+  );
 }
 
 async function printRaftLibraries(libraries: readonly Contender[]): Promise<void> {
@@ -70,16 +85,19 @@ async function printRaftLibraries(libraries: readonly Contender[]): Promise<void
   }
 }
 
-const hashicorp = buildHashicorp();
+const hashicorp = only.test('Raft command') ? buildHashicorp() : undefined;
 if (typeof hashicorp === 'string') throw new Error(`cannot run hashicorp/raft: ${hashicorp}`);
 installLibraries();
-printVersions(['redis-server']);
+if (!hasPostgres()) console.log('Postgres is not installed, so its row is skipped');
+printVersions(['redis-server', ...(hasPostgres() ? [postgresTool('postgres')] : [])]);
 console.log(
   '| | System | Per second | p50, ms | p99, ms | CPU each, µs |\n|---|---|--:|--:|--:|--:|',
 );
-await withSystems(new URL('./summary/worker.js', import.meta.url), contenders, printStores);
-const member = fileURLToPath(new URL('./member/worker.js', import.meta.url));
-await printRaftLibraries([
-  { name: "Quorate's `openMember()`", command: [process.execPath, member] },
-  hashicorp,
-]);
+await withSystems(worker, contenders, printStores);
+if (hashicorp !== undefined) {
+  const member = fileURLToPath(new URL('./member/worker.js', import.meta.url));
+  await printRaftLibraries([
+    { name: "Quorate's `openMember()`", command: [process.execPath, member] },
+    hashicorp,
+  ]);
+}

@@ -6,6 +6,9 @@ import { libraries } from './processes.ts';
 
 const packages = Object.entries({
   bullmq: '5',
+  // Only BullMQ 6 can use Postgres.
+  'bullmq-6': 'npm:bullmq@6',
+  pg: '8',
   ioredis: '5',
   redis: '6',
   'connect-redis': '9',

@@ -94,17 +94,33 @@ export async function withProcesses<WorkerCommand, Result>(
   } finally {
     for (const app of [...apps, ...detached]) app.kill('SIGKILL');
     // SIGQUIT lets Postgres stop its child processes, which SIGKILL would leave running.
-    for (const server of servers) server.kill(contender === 'dbos' ? 'SIGQUIT' : 'SIGKILL');
+    for (const server of servers) server.kill(contender === 'postgres' ? 'SIGQUIT' : 'SIGKILL');
     for (const relay of relays) relay.close();
     await Promise.allSettled(exits);
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
-/** User and system time, which Linux reports in hundredths of a second. */
+/**
+ * User and system time, which Linux reports in hundredths of a second. It includes child processes, running
+ * or ended, because Postgres does its work in those.
+ */
 function cpuMsOf(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
-  return 10 * (Number(fields[11]) + Number(fields[12]));
+  const ownAndEndedMs = fields.slice(11, 15).reduce((sum, field) => sum + 10 * Number(field), 0);
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
+  return [...children].reduce((sum, child) => sum + childCpuMsOf(Number(child)), ownAndEndedMs);
+}
+
+/** A child can end while it is being read. */
+function childCpuMsOf(pid: number): number {
+  try {
+    return cpuMsOf(pid);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ESRCH') return 0;
+    throw error;
+  }
 }
 
 function residentMibOf(pid: number): number {

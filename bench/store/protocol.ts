@@ -3,7 +3,7 @@ import { Session } from 'node:inspector/promises';
 import { type CpuProfile, type Profile, profileOf } from '../member/profile.ts';
 
 /** `quorate` is the recommended setup. `fixed` has fixed members, and neither a thread nor a schedule. */
-export type Contender = 'quorate' | 'fixed' | 'synced' | 'single' | 'dbos' | 'etcd';
+export type Contender = 'quorate' | 'fixed' | 'synced' | 'single' | 'postgres' | 'etcd';
 
 export interface Setup {
   readonly contender: Contender;

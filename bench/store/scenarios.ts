@@ -99,7 +99,7 @@ async function steps(): Promise<void> {
     return rateOf(await measure(run, 'steps', (ms) => ['steps', ms]));
   };
   const released = { ...quorate, build: await releasedBuild('e5ad7aa') };
-  const [ours, before, dbos] = await inTurns([quorate, released, { contender: 'dbos' }], rate);
+  const [ours, before, dbos] = await inTurns([quorate, released, { contender: 'postgres' }], rate);
   const row = 'three-step runs/s, from start to result';
   print(row, ours!, 'DBOS on one Postgres', dbos!, '≥ 2');
   print(row, ours!, 'a queue with steps in release 0.3', before!, '≥ 1');

@@ -20,13 +20,13 @@ export function printVersions(servers: readonly string[]): void {
 export function startServers(setup: ServerSetup): ChildProcess[] {
   const { contender } = setup;
   if (contender === 'synced' || contender === 'single') return startRedis(setup);
-  if (contender === 'dbos') return [startPostgres(setup)];
+  if (contender === 'postgres') return [startPostgres(setup)];
   return contender === 'etcd' ? [startEtcd(setup)] : [];
 }
 
 /** Waits only for Postgres: the Redis and etcd clients retry until their server is up. */
 export async function serversReady({ contender, ports }: ServerSetup): Promise<void> {
-  if (contender !== 'dbos') return;
+  if (contender !== 'postgres') return;
   const flags = ['-h', '127.0.0.1', '-p', `${ports[0]}`];
   await until('Postgres', () => spawnSync(postgresTool('pg_isready'), flags).status === 0);
 }
@@ -82,6 +82,9 @@ function startPostgres({ ports, directory }: ServerSetup): ChildProcess {
   const flags = ['-D', 'data', '-h', '127.0.0.1', '-p', `${ports[0]}`, '-k', directory];
   return spawn(postgresTool('postgres'), flags, { ...options, stdio: 'ignore' });
 }
+
+export const hasPostgres = (): boolean =>
+  spawnSync(postgresTool('postgres'), ['--version']).status === 0;
 
 /** Debian does not put the server's programs on the PATH. */
 export function postgresTool(name: string): string {

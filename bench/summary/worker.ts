@@ -68,7 +68,28 @@ async function onRedis(): Promise<Client> {
   };
 }
 
-const client = await (contender === 'quorate' ? onQuorate() : onRedis());
+/** BullMQ's defaults, which give the queue and the worker a pool of connections each. */
+async function onPostgres(): Promise<Client> {
+  const { Queue, Worker, createPostgresBackend } = library('bullmq-6');
+  const options = { connection: { ...connection, user: 'postgres', migrate: true } };
+  const queue = new Queue('q', options, createPostgresBackend);
+  await queue.waitUntilReady();
+  const work = ({ data }: { data: Job }) => handle(data);
+  await new Worker('q', work, { ...options, concurrency }, createPostgresBackend).waitUntilReady();
+  const jobsOnly = () => Promise.reject(new Error('Postgres takes part only in the row of jobs'));
+  return {
+    put: jobsOnly,
+    get: jobsOnly,
+    push: (job) => queue.add('job', job, { removeOnComplete: true }),
+  };
+}
+
+function connect(): Promise<Client> {
+  if (contender === 'quorate') return onQuorate();
+  return contender === 'postgres' ? onPostgres() : onRedis();
+}
+
+const client = await connect();
 
 async function fill(): Promise<Measured> {
   const keys = Array.from({ length: 10_000 }, (_, n) => n).filter((n) => n % 3 === at);
