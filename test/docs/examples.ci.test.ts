@@ -1,11 +1,11 @@
-/** Runs every example of the README and docs/, and compares its output with its `// =>` comments. */
+/** Runs the examples in docs/, and compares their output with their `// =>` comments. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { RuntimeProcesses } from '../package/runtime-processes.ts';
 import { v8Flags } from '../processes/v8-flags.ts';
 import { until } from '../processes/waiting.ts';
-import { asInstance, guideExamples, root, runnable } from './guide-examples.ts';
+import { asInstance, guideExamples, readmeExample, root, runnable } from './guide-examples.ts';
 
 const finished = 'end of example';
 const library = "(await import('quorate'))";
@@ -44,10 +44,11 @@ function withFixtures(example: string): string {
   return `${code}\nconsole.log('${finished}');`;
 }
 
-// The package tests run the getting-started example, from an installed tarball.
-const examples = guideExamples.filter(
-  ({ place }) => !place.startsWith('docs/guides/getting-started.md'),
+// The package tests run the service of Getting started, from an installed tarball.
+const gettingStarted = guideExamples.find(({ place }) =>
+  place.startsWith('docs/guides/getting-started.md'),
 );
+const examples = guideExamples.filter((each) => each !== gettingStarted && each !== readmeExample);
 
 it.each(examples)(
   'the example at $place runs and prints its documented output',

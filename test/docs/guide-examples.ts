@@ -13,9 +13,15 @@ const guides = [...project.files].filter(([path]) => /^(README\.md|docs\/)/.test
 export const guideExamples = examplesOf({ ...project, files: new Map(guides) });
 
 /** The store's and the state machines' opening examples. They need no setup, print something and exit. */
-export const firstExamples = ['README.md', 'docs/guides/raft-groups.md'].map(
-  (page) => guideExamples.find(({ place }) => place.startsWith(page))!,
+export const firstExamples = ['docs/guides/getting-started.md', 'docs/guides/raft-groups.md'].map(
+  (page) =>
+    guideExamples.find(
+      ({ place, code }) => place.startsWith(page) && !code.includes('runService'),
+    )!,
 );
+
+/** The README's service, which readme.ci.test.ts runs as several replicas. */
+export const readmeExample = guideExamples.find(({ place }) => place.startsWith('README.md'))!;
 
 /**
  * Strips the types, replaces each `host:port` and listening port with a free one on loopback, and an S3

@@ -43,7 +43,8 @@ it('the link checker detects a missing file or anchor', () => {
 });
 
 it('links every guide from the README', () => {
-  const guides = [...pages.keys()].filter((path) => /^docs\/.*\//.test(path));
+  const isRedirect = (path: string) => pages.get(path)!.startsWith('# Moved\n');
+  const guides = [...pages.keys()].filter((path) => /^docs\/.*\//.test(path) && !isRedirect(path));
   expect(guides.filter((path) => !pages.get('README.md')!.includes(`(${path})`))).toEqual([]);
 });
 

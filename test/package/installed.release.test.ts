@@ -1,6 +1,6 @@
 /**
  * The package as users install it into an empty project, from the tarball and from a git URL. The
- * README's examples run unchanged as ES modules and as CommonJS, its links resolve, old compilers
+ * manual's examples run unchanged as ES modules and as CommonJS, its links resolve, old compilers
  * accept its types, and esbuild bundles it.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Installs the package into an empty project, and runs the README's examples unchanged in it. */
+/** Installs the package into an empty project, and runs the manual's first examples unchanged in it. */
 import { transformWithOxc } from 'vite';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { firstExamples } from '../docs/guide-examples.ts';

@@ -1,5 +1,5 @@
 /**
- * The smoke test of the installed package on one runtime: the README's examples, gossip, and three servers
+ * The smoke test of the installed package on one runtime: the first examples, gossip, and three servers
  * through the gateway, gRPC, a killed leader, defragmentation, backup and restore.
  */
 import { once } from 'node:events';
