@@ -14,14 +14,12 @@ export function noteCaller(
   machine: KeyKeeper,
   key: IdempotencyKey | undefined,
 ): boolean {
-  const step = callContexts.current?.step?.identity;
+  const jobOfStep = callContexts.current?.step?.job;
   const handler = runningWork.current;
-  const isWork = isRunning(step?.job) || isRunning(handler);
+  const isWork = isRunning(jobOfStep) || isRunning(handler);
   if (key === undefined) return isWork;
-  const job = step?.job ?? handler?.job;
-  const holders = job?.needs(key.text, step?.id)
-    ? [job]
-    : runningWork.findUntracked(core.work, key.text);
+  const job = jobOfStep ?? handler?.job;
+  const holders = job?.needs(key.text) ? [job] : runningWork.findById(core.work, key.text);
   if (key.ttlMs === undefined)
     for (const holder of holders) {
       key.holders.push(holder.init.name!);

@@ -83,10 +83,7 @@ export class ItemAttempt implements StepHost {
   readonly scopesBefore = lockScopes.latest;
   aborted = false;
   payload: Uint8Array | undefined;
-  /**
-   * The queue's total of cancelled items when this claim was last checked. A change prompts a
-   * recheck.
-   */
+  /** The queue's total of cancelled items at this claim's last check. A change prompts another. */
   cancellations = 0;
   /** From then on, the last attempt of an item that has crashed no longer waits for this one. */
   longFromMs = 0;
@@ -174,6 +171,7 @@ export class ItemAttempt implements StepHost {
     } catch (error) {
       outcome = { error };
     }
+    handling.work.hasSettled = true;
     // If the run stayed in memory while it was suspended, a later attempt has taken it over.
     return handling.host.#settle(outcome);
   }
@@ -235,6 +233,7 @@ export class ItemAttempt implements StepHost {
     void isStuck(this.context, this.#owner.abandonAfterMs, this.logFields, this.#stopped).then(
       (is) => {
         if (!is) return;
+        this.context.core.work.abandon(this.work);
         this.#endHandler('unknown');
         void this.#decide(() => this.#release(0));
       },

@@ -138,6 +138,7 @@ export class Worker implements AttemptOwner {
     this.keptRuns.clear();
     core.workers.delete(isRunning);
     core.work.attempts.delete(this.#handlers);
+    for (const { work } of this.#handlers) core.work.abandon(work);
     unregister();
     unlistenPause();
     unlistenConcurrency();

@@ -14,6 +14,25 @@ export class StoreWork {
   readonly attempts = new Set<Iterable<{ readonly work: Work }>>();
   /** The open machines in which some work holds keys. Set when the first machine opens. */
   keepersOf: ((work: string) => KeyKeeper[]) | undefined;
+  /** Weak, because a handler that hangs never settles. */
+  readonly #abandoned = new Set<WeakRef<Work>>();
+
+  /** Call it when a worker stops waiting for a handler. */
+  abandon(work: Work): void {
+    const isKnown = this.abandoned().includes(work);
+    if (!isKnown) this.#abandoned.add(new WeakRef(work));
+  }
+
+  /** The handlers that no worker waits for, but whose code may still run. */
+  abandoned(): Work[] {
+    const found: Work[] = [];
+    for (const reference of this.#abandoned) {
+      const work = reference.deref();
+      if (work === undefined || work.hasSettled) this.#abandoned.delete(reference);
+      else found.push(work);
+    }
+    return found;
+  }
 }
 
 export interface WorkInit {
@@ -29,7 +48,10 @@ export interface WorkInit {
 /** One call of a handler. */
 export class Work {
   readonly init: WorkInit;
+  hasSettled = false;
   hasSucceeded = false;
+  /** How the ids of its steps begin, once one has started. */
+  stepPrefix: string | undefined;
   /** The period of tracking in which it began, if any. */
   period: number | undefined;
   /** The machines that it has called with its id. They may have closed since, or belong to another store. */
@@ -46,10 +68,10 @@ export class Work {
   }
 
   /** Whether it may run again, and would then use this idempotency key. */
-  needs(key: string, stepId?: string): boolean {
-    const { id } = this.init;
-    if (id === undefined || this.hasSucceeded) return false;
-    return key.includes(id) || (stepId !== undefined && key.includes(stepId));
+  needs(key: string, contains = containsText): boolean {
+    const { init, stepPrefix } = this;
+    if (init.id === undefined || this.hasSucceeded) return false;
+    return contains(key, init.id) || (stepPrefix !== undefined && key.includes(stepPrefix));
   }
 
   ended(how: 'ended' | 'dropped'): void {
@@ -64,6 +86,15 @@ export class Work {
     for (const keeper of new Set([...(keepersOf?.(name) ?? []), ...(this.keepers ?? [])]))
       keeper.releaseKeys(name);
   }
+}
+
+const containsText = (key: string, id: string): boolean => key.includes(id);
+const isAlphanumeric = (character = ''): boolean => /[a-z\d]/i.test(character);
+
+function containsWord(key: string, id: string): boolean {
+  for (let at = key.indexOf(id); at >= 0; at = key.indexOf(id, at + 1))
+    if (!isAlphanumeric(key[at - 1]) && !isAlphanumeric(key[at + id.length])) return true;
+  return false;
 }
 
 /** The part of AsyncLocalStorage that is used. */
@@ -104,11 +135,19 @@ class RunningWork {
   }
 
   /**
-   * A job that began before a machine was opened, as when it opens its own, is known only by its id. If the
-   * key contains several, any of those jobs may be the caller.
+   * The jobs that may have made a call outside their async context: one that began before a machine was opened
+   * has none, and a pool or a batcher loses it. A job that has one must be named by a whole word, or the id
+   * `1` would hold most keys of the requests that it runs beside.
    */
-  findUntracked(store: StoreWork, key: string): Work[] {
-    return this.untracked(store).filter((work) => work.needs(key));
+  findById(store: StoreWork, key: string): Work[] {
+    const found = store.abandoned().filter((work) => this.#mayUse(work, key));
+    for (const ofWorker of store.attempts)
+      for (const { work } of ofWorker) if (this.#mayUse(work, key)) found.push(work);
+    return found;
+  }
+
+  #mayUse(work: Work, key: string): boolean {
+    return work.needs(key, work.period === this.#period ? containsWord : containsText);
   }
 
   /** The running jobs that have no async context. */

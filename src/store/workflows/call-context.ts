@@ -8,13 +8,7 @@ import type { Branch, Call, Outcome } from './branch.ts';
 export interface CallContext {
   readonly branch: Branch;
   /** Set inside a step's callback. */
-  readonly step?: { readonly call: Call; readonly identity?: StepIdentity };
-}
-
-/** What a machine's command needs to know about the step that calls it. */
-export interface StepIdentity {
-  readonly id: string;
-  readonly job: Work;
+  readonly step?: { readonly call: Call; readonly job?: Work };
 }
 
 /** The part of AsyncLocalStorage that is used. */

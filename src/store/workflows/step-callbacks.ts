@@ -9,13 +9,9 @@ import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import type { Work } from '../runtime/running-work.ts';
 import type { Call } from './branch.ts';
-import {
-  type CallContext,
-  type ContextUser,
-  callContexts,
-  type StepIdentity,
-} from './call-context.ts';
+import { type CallContext, type ContextUser, callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import { postponeMsOf } from './pause-times.ts';
 import { type HostLink, runIdOf } from './step-host.ts';
@@ -32,7 +28,7 @@ export interface Attempt extends ContextUser {
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
   /** Set when its callback starts. */
-  identity?: StepIdentity;
+  job?: Work;
   /** Set by `postpone()`. */
   postponeMs?: number;
   /** That may have been meant for another step. */
@@ -68,7 +64,6 @@ export class StepCallbacks {
   readonly #running = new Map<Call, Running>();
   /** Includes the signals of ended steps, which may have opened something that outlives them. */
   readonly #signals: LazySignal[] = [];
-  #idPrefix: string | undefined;
 
   constructor(link: HostLink, records: StepRecords, onStart: () => void) {
     this.#records = records;
@@ -214,7 +209,7 @@ export class StepCallbacks {
           attempt: attempt.number,
           writes: buffer.root(),
         };
-        attempt.identity = { id: given.id, job: host.work };
+        attempt.job = host.work;
         const context = { branch: call.branch, step: attempt };
         const outcome = callContexts.run(attempt, context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(
@@ -233,7 +228,7 @@ export class StepCallbacks {
     const renewal = this.#records.keys?.steps[keyOf(ref)]?.renewal;
     const { host } = this.#link;
     const { generation } = host.details;
-    this.#idPrefix ??= `${escaped(host.context.name)}/${escaped(runIdOf(host))}${generation ? `/${generation}` : ''}`;
-    return `${this.#idPrefix}/${branch === undefined ? '' : `${branch}/`}${escaped(name)}/${occurrence}${renewal === undefined ? '' : `~${renewal}`}`;
+    host.work.stepPrefix ??= `${escaped(host.context.name)}/${escaped(runIdOf(host))}/${generation ? `${generation}/` : ''}`;
+    return `${host.work.stepPrefix}${branch === undefined ? '' : `${branch}/`}${escaped(name)}/${occurrence}${renewal === undefined ? '' : `~${renewal}`}`;
   }
 }

@@ -143,6 +143,48 @@ describe('a key with the id of running work', () => {
     expect(keysIn(t)).toEqual(['add/job']);
   });
 
+  it.each(['abandoned', 'left by its worker'])(
+    'is held by a job that opens the machine after it was %s, until it returns',
+    async (how) => {
+      const t = rig();
+      const queue = t.store.queue('slow', json(), { attempts: 1, visibilityMs: 1_000 });
+      const stop = new AbortController();
+      const handler = async (_: unknown, { id }: { id: string }) => {
+        if (how !== 'abandoned') stop.abort();
+        await t.sleep(5_000);
+        const { commands } = await t.store.machine('bank', bank);
+        await commands.add(undefined, { idempotencyKey: id });
+        void t.sleep(100).then(() => commands.add(undefined, { idempotencyKey: `${id}:late` }));
+      };
+      const abandonAfterMs = how === 'abandoned' ? 100 : 60_000;
+      void queue.work(handler, { abandonAfterMs, signal: stop.signal, drainMs: 0 });
+      await t.within(6_000, queue.push(1, { id: 'job' }));
+      expect(keysIn(t)).toEqual(['add/job', 'add/job:late']);
+      await passClosed(t, dayMs);
+      expect(keysIn(t)).toEqual(['add/job']);
+    },
+  );
+
+  it('is held by a job or step whose call a pool makes, outside its async context', async () => {
+    const t = await bankRig();
+    const keys = ['request-17'];
+    const add = (key: string) => {
+      keys.push(key);
+      return pool.then(() => Promise.reject(new PermanentError('down')));
+    };
+    const pool = t
+      .sleep(500)
+      .then(() =>
+        Promise.all(keys.map((key) => t.a.commands.add(undefined, { idempotencyKey: key }))),
+      );
+    void t.queue.work((_, { id }) => add(`${id}:ada`));
+    void t.store.workflow('w').work((_, run) => run.step('pay', ({ id }) => add(id)));
+    await t.queue.push(1, { id: '7' });
+    await t.within(1_000, t.store.workflow('w').push(1, { id: 'a/b' }));
+    await passClosed(t, dayMs);
+    expect(keysIn(t)).toEqual(['add/7:ada', expect.stringMatching(/^add\/w\/.*\/pay\//)]);
+  });
+
   it('is held by a repeat, until every job that uses it has succeeded', async () => {
     const t = await bankRig();
     const add = () => t.a.commands.add(undefined, { idempotencyKey: 'order-1' });
