@@ -12,6 +12,7 @@ import {
   type Workflow,
   type WorkflowRun,
 } from '../../../src/store.ts';
+import { runControlFlow } from './control-flow.ts';
 import { dayMs, minuteMs, storedKeys } from './machine-rig.ts';
 import { forever, numbers } from './rig.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
@@ -207,24 +208,10 @@ class CommandTrial {
       case 'native-race':
       case 'patch':
         return step(10, 0);
-      case 'sleep':
-        return run.sleep(id, program.ms);
       case 'wait':
         return run.waitFor('e', { timeoutMs: program.ms });
       case 'child':
         return run.invoke(id, replica.flow, { program: program.body, at: path });
-      case 'sequence':
-        for (const each of program.parts) await part(each);
-        return;
-      case 'loop':
-        for (const index of numbers(program.times)) await part(program.body, `:${index}`);
-        return;
-      case 'map':
-        return run.map(id, numbers(program.times), (index) => part(program.body, `:${index}`));
-      case 'all-settled':
-        return Promise.allSettled(program.parts.map((each) => part(each)));
-      case 'try':
-        return part(program.body).catch(() => part(program.handler));
       case 'race':
         return run.race(
           id,
@@ -232,6 +219,8 @@ class CommandTrial {
             program.parts.map((each, index) => [index, () => part(each, `:${index}`)]),
           ),
         );
+      default:
+        return runControlFlow(run, program, part);
     }
   }
 }

@@ -15,6 +15,7 @@ import {
   type WorkflowRun,
 } from '../../../src/store.ts';
 import { BusinessTrial } from './business-trial.ts';
+import { runControlFlow } from './control-flow.ts';
 import { forever, numbers } from './rig.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
 import { always, generate, type Program } from './workflow-programs.ts';
@@ -206,8 +207,6 @@ class EffectTrial {
     switch (program.type) {
       case 'step':
         return step('', program.ms, program.fails);
-      case 'sleep':
-        return run.sleep(id, program.ms);
       case 'wait':
         return run.waitFor('e', { timeoutMs: program.ms });
       // A native race reports nothing about its losers, so it stands for one more patch.
@@ -221,23 +220,6 @@ class EffectTrial {
           at: path,
           continues: path.length % 2 === 0,
         });
-      case 'sequence':
-        for (const each of program.parts) await part(each);
-        return;
-      case 'loop':
-        for (const index of numbers(program.times)) await part(program.body, `:${index}`);
-        return;
-      case 'map':
-        return run.map(id, numbers(program.times), (index) => part(program.body, `:${index}`), {
-          concurrency: program.concurrency!,
-        });
-      case 'all-settled':
-        return Promise.allSettled(program.parts.map((each) => part(each)));
-      case 'try':
-        return part(program.body).catch(async (error: unknown) => {
-          await part(program.handler);
-          if (program.rethrows) throw error;
-        });
       case 'race':
         return this.#race(
           replica,
@@ -246,6 +228,8 @@ class EffectTrial {
           path,
           program.parts.map((each, index) => () => part(each, `:${index}`)),
         );
+      default:
+        return runControlFlow(run, program, part);
     }
   }
 

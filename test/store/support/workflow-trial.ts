@@ -11,9 +11,10 @@ import {
   type WorkflowRun,
 } from '../../../src/store.ts';
 
+import { runControlFlow } from './control-flow.ts';
 import { forever, numbers } from './rig.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
-import { always, failed, generate, interpret, type Program } from './workflow-programs.ts';
+import { always, generate, interpret, type Program } from './workflow-programs.ts';
 
 interface Task {
   readonly program: Program;
@@ -164,8 +165,6 @@ class Trial {
     switch (program.type) {
       case 'step':
         return this.#saw(path, await step(id, path, program.ms, program.fails, program.retryMs));
-      case 'sleep':
-        return (await run.sleep(id, program.ms)) ?? null;
       case 'wait': {
         const event = await run.waitFor('e', { timeoutMs: program.ms });
         if (event !== undefined) this.#taken.set(path, event);
@@ -187,32 +186,6 @@ class Trial {
       case 'child':
         this.#called.add(path);
         return run.invoke(id, instance.flow, { program: program.body, at: path });
-      case 'sequence':
-      case 'loop': {
-        const values: unknown[] = [];
-        if (program.type === 'loop')
-          for (const index of numbers(program.times))
-            values.push(await part(program.body, `:${index}`));
-        else if ('parts' in program)
-          for (const each of program.parts) values.push(await part(each));
-        return values;
-      }
-      case 'map':
-        return run.map(id, numbers(program.times), (index) => part(program.body, `:${index}`), {
-          concurrency: program.concurrency!,
-        });
-      case 'all-settled':
-        return (await Promise.allSettled(program.parts.map((each) => part(each)))).map((each) =>
-          each.status === 'fulfilled' ? each.value : failed,
-        );
-      case 'try':
-        try {
-          return await part(program.body);
-        } catch (error) {
-          const handled = await part(program.handler);
-          if (program.rethrows) throw error;
-          return ['caught', handled];
-        }
       case 'race':
         return this.#race(
           run,
@@ -220,6 +193,8 @@ class Trial {
           path,
           program.parts.map((each, index) => () => part(each, `:${index}`)),
         );
+      default:
+        return runControlFlow(run, program, part);
     }
   }
 
