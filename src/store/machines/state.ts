@@ -71,6 +71,7 @@ export class State {
       const result = handler();
       if (scope.fault !== undefined) throw scope.fault;
       if (isThenable(result)) throw notSynchronous(result, scope.slips.isStrict);
+      if (isIterator(result)) throw iteratorReturned();
       for (const check of scope.checks ?? []) check();
       if (scope.setChecks !== undefined) for (const check of scope.setChecks.values()) check();
       for (const [{ cell }, { before, value }] of this.#drafts)
@@ -79,7 +80,8 @@ export class State {
     } catch (error) {
       throw scope.fault ?? error;
     } finally {
-      this.#drafts.clear();
+      // Clearing allocates, even if the map is empty.
+      if (this.#drafts.size > 0) this.#drafts.clear();
       this.#scope = undefined;
     }
   }
@@ -127,6 +129,15 @@ export class State {
     const text = 'the state was used after its command or query had returned: do not await in them';
     throw new QuorateError('read-only', text);
   };
+}
+
+function isIterator(value: unknown): boolean {
+  return typeof (value as Partial<Iterator<unknown>> | null | undefined)?.next === 'function';
+}
+
+function iteratorReturned(): QuorateError {
+  const text = 'a command or query cannot return an iterator: spread it, as in [...seats.keys()]';
+  return new QuorateError('unsupported-value', text);
 }
 
 function notSynchronous(result: PromiseLike<unknown>, isStrict: boolean): Error {

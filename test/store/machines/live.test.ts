@@ -145,6 +145,16 @@ describe('a live query', () => {
     expect([(await t.a.live.seat(1).next()).value, size.seen]).toEqual(['ada', [0, 1, 2]]);
   });
 
+  it('says what to do if it returns an iterator', async () => {
+    const definition = machine({
+      state: { seats: map() },
+      commands: {},
+      queries: { sold: ({ seats }) => seats.keys() },
+    });
+    const { live } = await rig().store.machine('m', definition);
+    await expect(live.sold().next()).rejects.toThrow('cannot return an iterator: spread it');
+  });
+
   it('ends quietly, and then runs no more', async () => {
     const t = await open();
     const [stop, second] = [new AbortController(), await t.store.machine('m', t.definition)];
