@@ -14,6 +14,8 @@ import { type Key, keyDepthMax } from './key.ts';
 
 const END = 0;
 const ESCAPE = 0xff;
+const printable = /^[ -~]*$/;
+const noPrefix = new Uint8Array(0);
 const scratch = new DataView(new ArrayBuffer(8));
 
 /** Counts every byte but keeps only the first ones, so that rejecting a huge key takes no memory. */
@@ -44,6 +46,12 @@ export function keyBytes(prefix: Uint8Array, key: Key, bytesMax: number): Uint8A
   whole.set(prefix);
   whole.set(bytes.kept, prefix.length);
   return whole;
+}
+
+/** {@link keyBytes} as Latin-1. Most keys are ASCII, and need no buffer. */
+export function keyText(key: Key, bytesMax: number): string {
+  const isPlain = typeof key === 'string' && key.length + 2 <= bytesMax && printable.test(key);
+  return isPlain ? `\x40${key}\x00` : latin1(keyBytes(noPrefix, key, bytesMax));
 }
 
 function write(to: BoundedBytes, key: Key, depth: number): void {

@@ -14,9 +14,9 @@
  *
  * The first commit picks a random generation. Data of any other one is left from a deletion.
  */
-import { latin1, latin1Bytes } from '../../base/latin1.ts';
+import { latin1Bytes } from '../../base/latin1.ts';
 import type { Key } from '../../machine/key.ts';
-import { keyBytes } from '../../machine/key-bytes.ts';
+import { keyText } from '../../machine/key-bytes.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
 import type { Random } from '../../ports/random.ts';
@@ -43,7 +43,6 @@ export const folders = {
 
 export const generationLength = 8;
 const keyBytesMax = 1_024;
-const noPrefix = new Uint8Array(0);
 
 /** The latest commit. */
 export interface Head {
@@ -66,7 +65,7 @@ export function rangeOf(prefix: ByteString): ByteRange {
 
 /** @throws QuorateError `unsupported-value`, `value-too-large` */
 export function entryKey(field: ByteString, key: Key): ByteString {
-  return `${folders.entry}${field}/${latin1(keyBytes(noPrefix, key, keyBytesMax))}`;
+  return `${folders.entry}${field}/${keyText(key, keyBytesMax)}`;
 }
 
 export function newGeneration(random: Random): string {

@@ -251,11 +251,17 @@ export class StoreMachine<
     }
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     this.#pendingCalls++;
-    return call().finally(this.#callEnded);
+    // `finally` would cost three promises and two closures.
+    return call().then(this.#callEnded, this.#callFailed);
   }
 
-  readonly #callEnded = (): void => {
+  readonly #callEnded = (result: unknown): unknown => {
     if (--this.#pendingCalls === 0) this.#onIdle?.();
+    return result;
+  };
+
+  readonly #callFailed = (error: unknown): never => {
+    throw this.#callEnded(error);
   };
 
   #command(
