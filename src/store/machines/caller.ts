@@ -1,4 +1,5 @@
 /** Finds the handler that is calling a command. */
+import { warnOnce } from '../../base/warnings.ts';
 import type { Core } from '../runtime/core.ts';
 import { type KeyKeeper, runningWork, type Work } from '../runtime/running-work.ts';
 import { callContexts } from '../workflows/call-context.ts';
@@ -27,6 +28,17 @@ export function noteCaller(
       holder.keepers.add(machine);
     }
   return isWork || holders.some(isRunning);
+}
+
+/** A workflow's code outside steps runs again on every resume. */
+export function warnIfReplayed(core: Core, command: string): void {
+  const handler = runningWork.current;
+  const isInWorkflow = handler?.init.isWorkflow === true && isRunning(handler);
+  if (!isInWorkflow || callContexts.current?.step !== undefined) return;
+  warnOnce(
+    `a workflow calls the command ${command} outside a step, so each resume repeats it: move it into run.step(), and pass the step's id as the idempotencyKey`,
+    core.logger,
+  );
 }
 
 /** An async context outlives its handler, as in a timer that the handler has started. */

@@ -24,7 +24,7 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { callContexts } from '../workflows/call-context.ts';
-import { noteCaller } from './caller.ts';
+import { noteCaller, warnIfReplayed } from './caller.ts';
 import { ChangeListener } from './change-listener.ts';
 import { CommandCall, type CommandInit } from './command-call.ts';
 import type { Copy } from './copy.ts';
@@ -271,6 +271,8 @@ export class StoreMachine<
   ): Promise<unknown> {
     checkOptions(options, commandOptionNames, true);
     const key = IdempotencyKey.of(command.name, options);
+    const isOpening = command.run === this.#state.storeInitialValues;
+    if (key === undefined && !isOpening) warnIfReplayed(this.#core, command.name);
     const holding = fenceOf(options.holding);
     const handler = callContexts.bind(command.run as CommandInit['handler']);
     const value = command.schema === undefined ? given : checked(command.schema, given);

@@ -249,6 +249,22 @@ describe('a key with the id of running work', () => {
   });
 });
 
+it('warns about a command without a key that a workflow calls outside a step', async () => {
+  const t = await bankRig();
+  void t.queue.work(() => t.a.commands.clear());
+  void t.store.workflow('w').work(async (_, run) => {
+    await t.store.machine('another', bank);
+    await run.step('s', () => t.a.commands.forget(1));
+    await t.store.once('o', () => t.a.commands.fill([0, 1]));
+    await t.a.commands.note([1, 1], { idempotencyKey: run.id });
+    await t.a.commands.add();
+  });
+  await t.within(1_000, Promise.all([t.queue.push(1), t.store.workflow('w').push(1)]));
+  expect(t.cluster.lines.filter(({ text }) => text.includes('outside a step'))).toMatchObject([
+    { text: expect.stringContaining('the command add outside a step') },
+  ]);
+});
+
 it('rejects an invalid idempotencyTtlMs, and one without a key', async () => {
   const { a } = await bankRig();
   for (const idempotencyTtlMs of [0, Number.POSITIVE_INFINITY, '5' as never])
