@@ -286,11 +286,15 @@ export class Queue<Value, Given = Value> {
     return listOf(this.#context, state, options);
   }
 
-  /** The dead-lettered items, oldest first. */
+  /** The dead-lettered items, oldest first, and no more than there were at the start. */
   async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
     checkOptions(options, callOptionNames, this.#isStrict());
     const { signal, timeoutMs } = options;
-    for await (const item of this.list('failed', { signal, timeoutMs })) {
+    const { core, queue } = this.#context;
+    const { counts } = await queueInfo(core, queue, { signal, timeoutMs });
+    // A retried item that fails again joins the end, so a loop of retries might never end. Etcd lists by id.
+    const limit = core.executor.cluster.isNative ? counts.failed : Number.POSITIVE_INFINITY;
+    for await (const item of this.list('failed', { signal, timeoutMs, limit })) {
       const { id, name, attempts, error = '', value, code, cause, errors } = item;
       const details = Object.entries({ name, code, cause, errors }).filter(
         ([, each]) => each !== undefined,

@@ -224,3 +224,16 @@ it('a handler sees attemptsMax and pushedAt, and get() the retry options of an i
     backoff: 'fixed',
   });
 });
+
+it('ends a loop that retries each failed item, although they fail again', async () => {
+  const t = rig();
+  const queue = t.store.queue('broken', undefined, { attempts: 1 });
+  void queue.work(fail, { concurrency: 50 });
+  await t.within(1_000, Promise.all(numbers(110).map((at) => queue.push(at))));
+  const retried: unknown[] = [];
+  for await (const { id, value } of queue.failed()) {
+    if (retried.push(value) > 110) break;
+    await t.within(1, queue.retry(id));
+  }
+  expect([retried.length, new Set(retried).size]).toEqual([110, 110]);
+});
