@@ -56,6 +56,9 @@ export interface TreeRange<Key> {
   readonly reverse?: boolean | undefined;
 }
 
+/** Unlike `{}`, it inherits no bound that the host has added to `Object.prototype`. */
+export const wholeRange = { from: undefined, to: undefined, reverse: false } as const;
+
 /** A cursor over entries. Read `key` and `value` only while `valid` is true. */
 export interface TreeCursor<Key, Value> {
   readonly valid: boolean;
@@ -201,12 +204,12 @@ export class PageTree<Key, Value, Missing> {
   }
 
   /** Returns a cursor. The tree must not change while it is in use; use a snapshot if it may. */
-  cursor(range: TreeRange<Key> = {}): TreeCursor<Key, Value> {
+  cursor(range: TreeRange<Key> = wholeRange): TreeCursor<Key, Value> {
     return new Cursor(this.#root, this.#kind, range.from, range.to, range.reverse === true);
   }
 
   /** Iterates in order. Changes ahead of the iterator's position are visible. */
-  *entries(range: TreeRange<Key> = {}): IterableIterator<[Key, Value]> {
+  *entries(range: TreeRange<Key> = wholeRange): IterableIterator<[Key, Value]> {
     const { from, to, reverse = false } = range;
     const kind = this.#kind;
     let cursor = new Cursor(this.#root, kind, from, to, reverse);

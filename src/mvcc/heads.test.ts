@@ -80,3 +80,20 @@ test('keys beyond the limit go to the table, and a flush makes room again', () =
   const { kvs, count } = world.model.range(all({ limit: 1 }));
   expect([show(kvs[0]!), count]).toEqual([expect.stringContaining('beyond'), headsMax + 1]);
 });
+
+test('a flush stores everything although Object.prototype has properties named like bounds', () => {
+  const world = flushedWorld();
+  put(world, 'a', 'b');
+  world.model.save(true);
+  const before = rows(world.store);
+  world.startFlush(2);
+  // The store reads the batch later, outside the engine's events, which hide such properties.
+  Object.assign(Object.prototype, { to: Uint8Array.of(1) });
+  try {
+    world.world.runUntil(() => world.store.mark()?.position.index === 2, { limitMs: 1_000 });
+  } finally {
+    Reflect.deleteProperty(Object.prototype, 'to');
+  }
+  world.crash();
+  expect(rows(world.store)).toEqual(before);
+});

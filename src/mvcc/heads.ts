@@ -6,7 +6,13 @@
  */
 import { ByteSlab } from '../base/byte-slab.ts';
 import { latin1 } from '../base/latin1.ts';
-import { PageTree, type TreeCursor, type TreeKind, type TreeView } from '../base/page-tree.ts';
+import {
+  PageTree,
+  type TreeCursor,
+  type TreeKind,
+  type TreeView,
+  wholeRange,
+} from '../base/page-tree.ts';
 import type { DecodedLayer } from '../storage/decoded-layer.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import type { Layered, LayerView } from '../storage/merged-iterator.ts';
@@ -61,7 +67,7 @@ class HeadsView implements LayerView {
     return entry && encodeEntry(entry);
   }
 
-  cursor({ from, to, reverse }: TableRange = {}): TableCursor<Layered> {
+  cursor({ from, to, reverse }: TableRange = wholeRange): TableCursor<Layered> {
     const isOutside = (from?.[0] ?? 0) > indexPrefix || (to !== undefined && to[0]! < indexPrefix);
     const range = isOutside
       ? { from: '', to: '' }

@@ -3,6 +3,7 @@
  * (ports/packed-writes.ts), so a flush passes them on as they are.
  */
 import { ByteSlab } from '../base/byte-slab.ts';
+import { wholeRange } from '../base/page-tree.ts';
 import { partitionPoint } from '../base/partition-point.ts';
 import { recordSum, sumBytes } from '../base/record-sum.ts';
 import {
@@ -123,7 +124,7 @@ export class Run implements LayerView {
     return at < this.size && this.#compare(at, key) === 0 ? this.valueAt(at) : undefined;
   }
 
-  cursor({ from, to, reverse = false }: TableRange = {}): TableCursor<Layered> {
+  cursor({ from, to, reverse = false }: TableRange = wholeRange): TableCursor<Layered> {
     const low = from === undefined ? 0 : this.#rank(from);
     return new Cursor(this, low, to === undefined ? this.size : this.#rank(to), reverse);
   }
