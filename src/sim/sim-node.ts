@@ -200,7 +200,11 @@ export class SimNode implements PacketHost, StreamEndpoint {
       clock: new SimClock(this.#scheduler, this.clocks, process, random.fork()),
       random: random.fork(),
       disk: new SimDisk(fileContext),
-      stores: new SimStores(this.volume, process),
+      stores: new SimStores(
+        this.volume,
+        process,
+        this.#scheduler.randomFor(`${purpose}, stores`).below(2) === 0,
+      ),
       streams: new SimStreams(this.#network, this, process),
       packets: new SimPackets(this.#network, this, process),
       crypto: new SimCrypto(random.fork(), process),

@@ -34,10 +34,13 @@ export type StoreContent = SortedTable<Uint8Array>;
 export class SimStores implements Stores {
   readonly #volume: SimVolume;
   readonly #process: SimProcess;
+  readonly #takesLargeBatches: boolean;
 
-  constructor(volume: SimVolume, process: SimProcess) {
+  /** @param takesLargeBatches whether the stores act as those that commit on an I/O thread */
+  constructor(volume: SimVolume, process: SimProcess, takesLargeBatches: boolean) {
     this.#volume = volume;
     this.#process = process;
+    this.#takesLargeBatches = takesLargeBatches;
   }
 
   open(path: string, callback: Answer<OrderedStore>): void {
@@ -52,7 +55,9 @@ export class SimStores implements Stores {
         content = sortedTable();
         this.#volume.stores.set(path, content);
       }
-      callback(new SimStore(path, content, this.#volume, this.#process));
+      const store = new SimStore(path, content, this.#volume, this.#process);
+      store.takesLargeBatches = this.#takesLargeBatches;
+      callback(store);
     });
   }
 
@@ -73,6 +78,7 @@ export class SimStores implements Stores {
 type Change = LongBatch | 'clear';
 
 class SimStore implements OrderedStore {
+  takesLargeBatches = false;
   readonly #path: string;
   readonly #content: StoreContent;
   readonly #volume: SimVolume;

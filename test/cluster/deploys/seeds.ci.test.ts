@@ -4,6 +4,7 @@ import { sized } from '../../soak/sized.ts';
 import { runPartedPair } from '../rigs/parted-pair.ts';
 import { runRandomDeploys } from '../rigs/random-deploys.ts';
 import { runRandomRecoveries } from '../rigs/random-recoveries.ts';
+import { runRandomWrites } from '../rigs/random-writes.ts';
 
 const seedsMin = sized({ short: 8, full: 15 });
 const seedsMax = 60;
@@ -39,6 +40,8 @@ test("the cluster keeps the guarantees of `recover: 'auto'` under random losses"
   for (let seed = 1; seed <= 13; seed++) recoveries += await runRandomRecoveries(seed);
   expect(recoveries).toBeGreaterThan(5);
 });
+
+test.each([1, 2])('heavy writes survive power losses, with seed %i', runRandomWrites);
 
 test('two simulations with the same seed are identical', async () => {
   const digest = async () => (await runRandomDeploys(10, 'hostile')).digest;
