@@ -66,6 +66,28 @@ describe.each([
     await again.close();
   });
 
+  test('flushes during defragmentation stay packed, and the copy gets them all', async () => {
+    setUp();
+    const { store, flush, close } = await opened(folder());
+    for (let at = 0; at < 200; at++) store.put(keyOf(at), new Uint8Array(100_000));
+    await flush();
+    let isShrinking = true;
+    const shrunk = act(world, (done) => store.shrink(done)).finally(() => {
+      isShrinking = false;
+    });
+    let count = 0;
+    while (isShrinking) {
+      for (const end = count + 100; count < end; count++)
+        store.append(keyOf(count, 9), new Uint8Array(8_000).fill(count));
+      await flush();
+      expect(RecordWriter.prototype.writePacked).toHaveBeenCalled();
+    }
+    await shrunk;
+    const stored = Array.from(store.range({ from: keyOf(0, 9) }), ({ value }) => value.at(-1));
+    expect(stored).toEqual(Array.from({ length: count }, (_, at) => at % 256));
+    await close();
+  });
+
   test('a flush of many megabytes is written in slices', async () => {
     setUp();
     const { store, flush, close } = await opened(folder());

@@ -29,12 +29,30 @@ export async function writeFlush(
   isClosing: () => boolean,
   pacer: Pacer,
 ): Promise<void> {
-  const count = (has(batch, 'size') ? batch.size : undefined) ?? Number.POSITIVE_INFINITY;
-  const steps = has(batch, 'pack') && count <= file.writer.packedCountMax && batch.pack?.();
-  const parts = steps ? await packed(steps, pacer) : undefined;
-  if (parts === undefined || isHuge(file, parts, count))
+  const steps = packingOf(file, batch);
+  const parts = steps && (await packed(steps, pacer));
+  if (parts === undefined || isHuge(file, parts, countOf(batch)))
     await writeLongBatch(file, batch, isClosing, pacer);
   else await file.writer.writePacked(parts);
+}
+
+/** Packs a batch in one turn, if the file can take it in that form. */
+export function packedAtOnce(file: OpenFile, batch: LongBatch): PackedWrites | undefined {
+  const steps = packingOf(file, batch);
+  if (steps === undefined) return undefined;
+  for (;;) {
+    const { done, value } = steps.next();
+    if (done === true) return value;
+  }
+}
+
+function packingOf(file: OpenFile, batch: LongBatch): Iterator<void, PackedWrites> | undefined {
+  const mayPack = has(batch, 'pack') && countOf(batch) <= file.writer.packedCountMax;
+  return mayPack ? batch.pack?.() : undefined;
+}
+
+function countOf(batch: LongBatch): number {
+  return (has(batch, 'size') ? batch.size : undefined) ?? Number.POSITIVE_INFINITY;
 }
 
 async function packed(steps: Iterator<void, PackedWrites>, pacer: Pacer): Promise<PackedWrites> {

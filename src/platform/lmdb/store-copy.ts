@@ -7,6 +7,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';
+import type { PackedWrites } from '../../ports/packed-writes.ts';
 import type { StorePair, StoreSnapshot, StoreWrite } from '../../ports/store.ts';
 import { removeTree, renameNow, syncFile } from '../files/durable-files.ts';
 import { openDatabase } from './database.ts';
@@ -23,15 +24,22 @@ const missedBytesMax = 64 * 2 ** 20;
 
 /** The writes made while the store is being copied for defragmentation, in order. */
 export class MissedWrites {
-  /** An undefined element stands for a `clear`. */
-  #batches: (readonly StoreWrite[] | undefined)[] = [];
+  readonly #writes: ((writer: RecordWriter) => Promise<unknown>)[] = [];
   #bytes = 0;
   /** Set if a recorded write failed in the store. The copy would differ, so it must be aborted. */
   failure: QuorateError | undefined;
 
+  /** @param batch undefined for a `clear` */
   add(batch: readonly StoreWrite[] | undefined): void {
-    this.#batches.push(batch);
+    this.#writes.push((writer) => (batch === undefined ? writer.clear() : writer.write(batch)));
     for (const { key, value } of batch ?? []) this.#bytes += key.length + (value?.length ?? 0);
+  }
+
+  /** Copies the parts, because their buffers are reused once the store has them. */
+  addPacked(parts: PackedWrites): void {
+    const copies = parts.map((part) => new Uint8Array(part));
+    this.#writes.push((writer) => writer.writePacked(copies));
+    for (const { length } of copies) this.#bytes += length;
   }
 
   /** Whether the backlog is so large that further writes should wait. */
@@ -39,10 +47,8 @@ export class MissedWrites {
     return this.#bytes > missedBytesMax;
   }
 
-  take(): readonly (readonly StoreWrite[] | undefined)[] {
-    const batches = this.#batches;
-    this.#batches = [];
-    return batches;
+  take(): readonly ((writer: RecordWriter) => Promise<unknown>)[] {
+    return this.#writes.splice(0);
   }
 }
 
@@ -98,10 +104,9 @@ export class StoreCopy {
 
   /** Applies the writes that the copy has missed. */
   async catchUp(missed: MissedWrites): Promise<void> {
-    for (const batch of missed.take()) {
+    for (const write of missed.take()) {
       this.#check();
-      const { writer } = this.#file!;
-      await (batch === undefined ? writer.clear() : writer.write(batch));
+      await write(this.#file!.writer);
     }
     if (missed.failure !== undefined) throw missed.failure;
   }

@@ -33,7 +33,7 @@ import { diskError } from '../system-errors.ts';
 import { checkFile } from './check-file.ts';
 import { replaceClosed } from './closed-replacement.ts';
 import { dataFileName as fileName, loadLmdb } from './database.ts';
-import { writeFlush } from './flush.ts';
+import { packedAtOnce, writeFlush } from './flush.ts';
 import { endLongBatch } from './long-batch.ts';
 import { endedError, OpenFile } from './open-file.ts';
 import { Scrubbing } from './scrubbing.ts';
@@ -136,16 +136,15 @@ class LmdbStore implements OrderedStore {
       assert(key.length > 0 && key.length <= storeKeyBytesMax, 'a key is too long, or empty');
     }
     this.#inOrder(() => {
-      this.#note(batch);
+      this.#note((missed) => missed.add(batch));
       const written = this.#afterLong(() => this.#file.writer.write(batch));
       this.#settle('writing to', written, done);
     });
   }
 
   writeLong(batch: LongBatch, done: Done, mayPause = (): boolean => false): void {
-    // During defragmentation, write the batch at once: the copy must record all of it to catch up.
-    if (this.#shrinking.length > 0) return this.write([...batch], done);
     if (this.#rejectIfClosed(done)) return;
+    if (this.#shrinking.length > 0) return this.#writeAtOnce(batch, done);
     this.#inOrder(() => {
       const isLast = (): boolean => this.#closed !== undefined && this.#isDoneAfter(1);
       const pacer = new Pacer(
@@ -153,6 +152,17 @@ class LmdbStore implements OrderedStore {
       );
       this.#long = this.#afterLong(() => writeFlush(this.#file, batch, isLast, pacer));
       this.#settle('writing to', this.#long, done);
+    });
+  }
+
+  /** For defragmentation, whose copy must record the whole batch to catch up. */
+  #writeAtOnce(batch: LongBatch, done: Done): void {
+    const parts = packedAtOnce(this.#file, batch);
+    if (parts === undefined) return this.write([...batch], done);
+    this.#inOrder(() => {
+      this.#note((missed) => missed.addPacked(parts));
+      const written = this.#afterLong(() => this.#file.writer.writePacked(parts));
+      this.#settle('writing to', written, done);
     });
   }
 
@@ -169,7 +179,7 @@ class LmdbStore implements OrderedStore {
     if (this.#rejectIfClosed(done)) return;
     const clear = (): Promise<unknown> => this.#file.writer.clear();
     this.#inOrder(() => {
-      this.#note(undefined);
+      this.#note((missed) => missed.add(undefined));
       if (this.#long !== undefined) this.#long = this.#long.then(clear, clear);
       this.#settle('clearing', this.#long ?? clear(), done);
     });
@@ -397,9 +407,10 @@ class LmdbStore implements OrderedStore {
   }
 
   /** Records a write, so that the defragmented copy in progress can catch up. */
-  #note(batch: readonly StoreWrite[] | undefined): void {
-    this.#missed?.add(batch);
-    if (this.#missed?.isFull === true) this.#held ??= [];
+  #note(add: (missed: MissedWrites) => void): void {
+    if (this.#missed === undefined) return;
+    add(this.#missed);
+    if (this.#missed.isFull) this.#held ??= [];
   }
 
   /** Resolves when no write is in flight. New writes wait for {@link #release}. */
