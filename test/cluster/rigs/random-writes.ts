@@ -34,8 +34,10 @@ async function play(cluster: ClusterWorld): Promise<void> {
       }
       // Some values are too long for the run of history.
       const value = `${++writes}`.padEnd(4_000 + random.below(4_500), key);
-      await store.put(key, value, random.below(2) === 0 ? { ttlMs: 3_600_000 } : {});
-      expected.set(key, value);
+      // An overwrite would hide an earlier loss, so some keys are written once.
+      const target = random.below(16) === 0 ? `once${writes}` : key;
+      await store.put(target, value, random.below(2) === 0 ? { ttlMs: 3_600_000 } : {});
+      expected.set(target, value);
     }
   }
 
@@ -51,9 +53,10 @@ async function play(cluster: ClusterWorld): Promise<void> {
     await cluster.run(Promise.all([written, restarted.opened]), 120_000);
     await cluster.until(() => cluster.voters.length === 3);
     await cluster.pass(random.below(3_000));
+    const all = [...new Set([...keys, ...expected.keys()])];
     for (const { name, store: reader } of cluster.running) {
-      const values = await cluster.run(Promise.all(keys.map((key) => reader!.get(key))));
-      const wrong = keys.find((key, at) => values[at] !== expected.get(key));
+      const values = await cluster.run(Promise.all(all.map((key) => reader!.get(key))));
+      const wrong = all.find((key, at) => values[at] !== expected.get(key));
       if (wrong !== undefined) throw new Error(`${name} has another value of ${wrong}`);
     }
     const bug = cluster.lines.find((line) => /invariant|diverged/.test(line));
