@@ -24,7 +24,7 @@ for (const name of standardNames) {
 export let isExtended = false;
 /** Set while only our code has run since a check that found no additions. */
 let isKnownClean = false;
-/** Set for good in a thread where only our code runs. */
+/** Set permanently in a thread where only our code runs. */
 let isOwnThread = false;
 
 /** Ends the checks, which cost a fiftieth of a write. Call it only if none of the host's code can follow. */

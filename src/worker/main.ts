@@ -11,7 +11,8 @@ import { hostMember } from '../store/thread/member-host.ts';
 
 const parent = parentThread();
 if (parent !== undefined) {
-  // The application's preloads are kept out of this thread, and its callbacks run on its own.
+  // The application's callbacks run on its own thread. A preload that still gets in here, as from
+  // Node's configuration file, has run by now, and the checks go on if it has added anything.
   trustPrototypes();
   void leavePool(parentBoard());
   keepMallocTrimmed();
