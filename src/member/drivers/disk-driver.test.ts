@@ -170,3 +170,14 @@ describe('a log on a real disk', () => {
     expect(sameEntries(found, entries.slice(2499, 2509))).toBe(true);
   });
 });
+
+it('a read ignores an `into` that the host has added to Object.prototype', async () => {
+  fs.writeFileSync(join(root, 'file'), 'abc');
+  Object.defineProperty(Object.prototype, 'into', { value() {}, configurable: true });
+  try {
+    const [bytes] = await run({ type: 'read', path: 'file', position: 1, lengthBytes: 2 });
+    expect(bytes).toEqual(new TextEncoder().encode('bc'));
+  } finally {
+    Reflect.deleteProperty(Object.prototype, 'into');
+  }
+});

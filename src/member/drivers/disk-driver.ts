@@ -144,7 +144,8 @@ export class DiskDriver {
         case 'truncate':
           return file.truncate(task.sizeBytes, done);
         case 'read': {
-          const into = task.into?.subarray(0, task.lengthBytes) ?? new Uint8Array(task.lengthBytes);
+          const memory = has(task, 'into') ? task.into : undefined;
+          const into = memory?.subarray(0, task.lengthBytes) ?? new Uint8Array(task.lengthBytes);
           file.read(into, task.position, (count) => {
             release();
             answer(count instanceof QuorateError ? count : into.subarray(0, count));
