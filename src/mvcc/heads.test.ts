@@ -35,8 +35,13 @@ test('a rollback takes back changed, new, deleted and dropped heads, and their h
   store.rollback();
   expect([rows(store), store.layerBytes, store.uncommitted]).toEqual([before, bytesBefore, false]);
   world.flush(3);
+  expect(rows(store)).toEqual(before);
+  // This write gets the revision of the rejected one.
+  put(world, 'changed');
+  world.flush(4);
+  const after = rows(store);
   world.crash();
-  expect(rows(world.store)).toEqual(before);
+  expect(rows(world.store)).toEqual(after);
 });
 
 test('a write that only reaches the heads and the run counts as uncommitted', () => {

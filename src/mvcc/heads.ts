@@ -16,13 +16,12 @@ import {
 import type { DecodedLayer } from '../storage/decoded-layer.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import type { Layered, LayerView } from '../storage/merged-iterator.ts';
-import { Run } from '../storage/run.ts';
 import type { TableCursor, TableRange } from '../storage/sorted-table.ts';
 import { UndoList } from '../storage/undo-list.ts';
 import { indexPrefix } from './layout.ts';
-import { encodeEntry, entryBytesMax, type IndexEntry, writeEntry } from './record.ts';
+import { encodeEntry, type IndexEntry } from './record.ts';
 
-/** They take about 5 MiB, and a flush encodes them in about 3 ms. */
+/** They take about 5 MiB. */
 export const headsMax = 16_384;
 const keyBytesMax = 256;
 
@@ -48,55 +47,52 @@ class Names implements TreeKind<string, undefined> {
 }
 
 const names = new Names();
+const noRange = { from: '', to: '', reverse: false };
+const places = new ByteSlab();
 type HeadTree = TreeView<string, IndexEntry, undefined>;
 
-/** Presents a tree of entries under their store keys. */
+/** Presents the entries of a tree under their store keys. */
 class HeadsView implements LayerView {
+  readonly size: number;
   readonly #tree: HeadTree;
+  readonly #after: number;
 
-  constructor(tree: HeadTree) {
+  /** @param after it leaves out the entries up to this revision */
+  constructor(tree: HeadTree, size = tree.size, after = 0) {
     this.#tree = tree;
-  }
-
-  get size(): number {
-    return this.#tree.size;
+    this.size = size;
+    this.#after = after;
   }
 
   get(place: Uint8Array): Layered | undefined {
-    const entry = mayHaveHead(place) ? this.#tree.get(latin1(place, 1)) : undefined;
-    return entry && encodeEntry(entry);
+    const entry = entryAt(this.#tree, place);
+    return entry !== undefined && entry.latest.main > this.#after ? encodeEntry(entry) : undefined;
   }
 
   cursor({ from, to, reverse }: TableRange = wholeRange): TableCursor<Layered> {
     const isOutside = (from?.[0] ?? 0) > indexPrefix || (to !== undefined && to[0]! < indexPrefix);
-    const range = isOutside
-      ? { from: '', to: '' }
-      : { from: nameOf(from), to: nameOf(to), reverse };
-    return new Cursor(this.#tree.cursor(range));
+    const range = isOutside ? noRange : { from: nameIn(from), to: nameIn(to), reverse };
+    return new Cursor(this.#tree.cursor(range), this.#after);
   }
 }
 
-export class Heads extends HeadsView implements DecodedLayer {
-  changedCount = 0;
-  readonly #tree: PageTree<string, IndexEntry, undefined>;
+export class Heads implements DecodedLayer {
+  /** The number of changed entries. */
+  size = 0;
+  readonly #tree = new PageTree<string, IndexEntry, undefined>(names);
   readonly #undo = new UndoList<string, IndexEntry>();
-  /** Entries of later revisions have changed since {@link Heads.takeChanged}. */
-  #takenThrough = 0;
+  /** The latest revisions of an entry. Those above `taken` count as changed. */
+  readonly #revisions = { written: 0, committed: 0, taken: 0 };
 
   /** The heads of a store. All models of one store share them. */
   static of(storage: LayeredStore): Heads {
     let heads = installed.get(storage);
     if (heads === undefined) {
-      heads = new Heads(new PageTree(names));
+      heads = new Heads();
       storage.cover(heads);
       installed.set(storage, heads);
     }
     return heads;
-  }
-
-  private constructor(tree: PageTree<string, IndexEntry, undefined>) {
-    super(tree);
-    this.#tree = tree;
   }
 
   get uncommitted(): boolean {
@@ -115,73 +111,81 @@ export class Heads extends HeadsView implements DecodedLayer {
   /** Writes an entry as part of the current command. Returns false if there is no room for it. */
   set(name: string, entry: IndexEntry): boolean {
     if (this.#tree.size >= headsMax && this.find(name) === undefined) return false;
+    this.#revisions.written = entry.latest.main;
     this.#undo.add(name, this.#replace(name, entry));
     return true;
   }
 
-  drop(place: Uint8Array): void {
-    if (!mayHaveHead(place)) return;
-    const name = latin1(place, 1);
-    if (this.find(name) !== undefined) this.#undo.add(name, this.#replace(name, undefined));
+  get(place: Uint8Array): Layered | undefined {
+    const entry = entryAt(this.#tree, place);
+    return entry && encodeEntry(entry);
   }
 
-  commit(): void {
-    this.#undo.clear();
-  }
-
-  rollback(): void {
-    this.#undo.takeBack((name, before) => this.#replace(name, before));
-  }
-
-  takeChanged(): Run {
-    const run = new Run();
-    let latest = this.#takenThrough;
-    for (const cursor = this.#tree.cursor(); run.size < this.changedCount; cursor.advance()) {
-      const { key: name, value: entry } = cursor;
-      if (!this.#isChanged(entry)) continue;
-      latest = Math.max(latest, entry.latest.main);
-      const at = run.reserve(1 + name.length + entryBytesMax);
-      const keyEnd = writePlace(run.block, at, name);
-      run.finish(keyEnd, writeEntry(run.block, keyEnd, entry));
-    }
-    this.#takenThrough = latest;
-    this.changedCount = 0;
-    // The keys that are still written come back, at the cost of one read each.
-    if (this.#tree.size >= headsMax) this.#tree.clear();
-    return run;
+  /** It includes unchanged entries, because skipping them could take longer than a short scan. */
+  cursor(range?: TableRange): TableCursor<Layered> {
+    return new HeadsView(this.#tree).cursor(range);
   }
 
   snapshot(): LayerView {
     return new HeadsView(this.#tree.snapshot());
   }
 
+  drop(place: Uint8Array): void {
+    if (entryAt(this.#tree, place) === undefined) return;
+    const name = latin1(place, 1);
+    this.#undo.add(name, this.#replace(name, undefined));
+  }
+
+  commit(): void {
+    this.#undo.clear();
+    this.#revisions.committed = this.#revisions.written;
+  }
+
+  rollback(): void {
+    this.#undo.takeBack((name, before) => this.#replace(name, before));
+    this.#revisions.written = this.#revisions.committed;
+  }
+
+  takeChanged(): LayerView {
+    const changed = new HeadsView(this.#tree.snapshot(), this.size, this.#revisions.taken);
+    this.#revisions.taken = this.#revisions.committed;
+    this.size = 0;
+    // The keys that are still written come back, at the cost of one read each.
+    if (this.#tree.size >= headsMax) this.#tree.clear();
+    return changed;
+  }
+
   clear(): void {
     this.#tree.clear();
     this.#undo.clear();
-    this.#takenThrough = 0;
-    this.changedCount = 0;
+    Object.assign(this.#revisions, { written: 0, committed: 0, taken: 0 });
+    this.size = 0;
   }
 
   #replace(name: string, entry: IndexEntry | undefined): IndexEntry | undefined {
     const before = entry === undefined ? this.#tree.delete(name) : this.#tree.set(name, entry);
-    this.changedCount += Number(this.#isChanged(entry)) - Number(this.#isChanged(before));
+    this.size += Number(this.#isChanged(entry)) - Number(this.#isChanged(before));
     return before;
   }
 
   #isChanged(entry: IndexEntry | undefined): boolean {
-    return entry !== undefined && entry.latest.main > this.#takenThrough;
+    return entry !== undefined && entry.latest.main > this.#revisions.taken;
   }
 }
 
 const installed = new WeakMap<LayeredStore, Heads>();
 
+/** Skips the entries up to the revision `after`. */
 class Cursor implements TableCursor<Layered> {
   readonly #heads: TreeCursor<string, IndexEntry>;
+  readonly #after: number;
   /** Cached, because merging reads a key many times. */
   #key: Uint8Array | undefined;
 
-  constructor(heads: TreeCursor<string, IndexEntry>) {
+  constructor(heads: TreeCursor<string, IndexEntry>, after: number) {
     this.#heads = heads;
+    this.#after = after;
+    this.#skip();
   }
 
   get valid(): boolean {
@@ -189,10 +193,7 @@ class Cursor implements TableCursor<Layered> {
   }
 
   get key(): Uint8Array {
-    if (this.#key === undefined) {
-      this.#key = places.take(1 + this.#heads.key.length);
-      writePlace(this.#key, 0, this.#heads.key);
-    }
+    this.#key ??= placeOf(this.#heads.key);
     return this.#key;
   }
 
@@ -203,23 +204,28 @@ class Cursor implements TableCursor<Layered> {
   advance(): void {
     this.#key = undefined;
     this.#heads.advance();
+    this.#skip();
+  }
+
+  #skip(): void {
+    const heads = this.#heads;
+    while (heads.valid && heads.value.latest.main <= this.#after) heads.advance();
   }
 }
 
-const places = new ByteSlab();
-
-function mayHaveHead(place: Uint8Array): boolean {
-  return place[0] === indexPrefix && place.length <= 1 + keyBytesMax;
+function entryAt(tree: HeadTree, place: Uint8Array): IndexEntry | undefined {
+  const mayHaveHead = place[0] === indexPrefix && place.length <= 1 + keyBytesMax;
+  return mayHaveHead ? tree.get(latin1(place, 1)) : undefined;
 }
 
 /** The name in a bound of a scan. Undefined if the bound lies outside the index. */
-function nameOf(bound: Uint8Array | undefined): string | undefined {
+function nameIn(bound: Uint8Array | undefined): string | undefined {
   return bound?.[0] === indexPrefix ? latin1(bound, 1) : undefined;
 }
 
-/** Writes the store key of a name, and returns its end. */
-function writePlace(bytes: Uint8Array, from: number, name: string): number {
-  bytes[from] = indexPrefix;
-  for (let at = 0; at < name.length; at++) bytes[from + 1 + at] = name.charCodeAt(at);
-  return from + 1 + name.length;
+function placeOf(name: string): Uint8Array {
+  const place = places.take(1 + name.length);
+  place[0] = indexPrefix;
+  for (let at = 0; at < name.length; at++) place[1 + at] = name.charCodeAt(at);
+  return place;
 }

@@ -7,8 +7,7 @@
  * steps. Jumps are immutable, so nothing is rewritten. They may point to compacted revisions, but
  * those are never requested.
  */
-import { ByteReader, writeNumber } from '../base/binary.ts';
-import { ByteSlab } from '../base/byte-slab.ts';
+import { ByteReader, type ByteWriter } from '../base/binary.ts';
 import { PackedWriter } from '../base/packed-writer.ts';
 import { leaseBytes, leaseId, type Revision } from './layout.ts';
 
@@ -63,7 +62,7 @@ export function encodeRecord(record: KeyRecord): Uint8Array {
   writer.bytes(key).number(record.createRevision).number(record.version);
   if (lease !== 0n) writer.raw(leaseBytes(lease));
   if (previous !== undefined) writer.number(previous.main).number(previous.sub);
-  if (jump !== undefined) writer.number(jump.main).number(jump.sub).number(jump.depth);
+  if (jump !== undefined) writeJump(writer, jump);
   writer.raw(value);
   return packed.finish();
 }
@@ -100,34 +99,21 @@ export function recordJump(bytes: Uint8Array): Jump | undefined {
   return readJump(reader);
 }
 
-/** The flags, the lease, and eleven numbers. */
-export const entryBytesMax = 1 + 8 + 11 * 8;
-const entryScratch = new Uint8Array(entryBytesMax);
-const entries = new ByteSlab();
-
 export function encodeEntry(entry: IndexEntry): Uint8Array {
-  return entries.copyRange(entryScratch, 0, writeEntry(entryScratch, 0, entry));
-}
-
-/** Encodes an entry where there is room for {@link entryBytesMax}, and returns its end. */
-export function writeEntry(bytes: Uint8Array, from: number, entry: IndexEntry): number {
   const { latest, lease, jump, nextJump } = entry;
-  bytes[from] =
+  const writer = packed.begin();
+  writer.byte(
     (entry.deleted ? flags.deleted : 0) |
-    (lease === 0n ? 0 : flags.lease) |
-    (jump === undefined ? 0 : flags.jump) |
-    (nextJump === undefined ? 0 : flags.nextJump);
-  let at = writeNumber(bytes, from + 1, latest.main);
-  at = writeNumber(bytes, at, latest.sub);
-  at = writeNumber(bytes, at, entry.createRevision);
-  at = writeNumber(bytes, at, entry.version);
-  at = writeNumber(bytes, at, entry.depth);
-  if (lease !== 0n) {
-    bytes.set(leaseBytes(lease), at);
-    at += 8;
-  }
-  if (jump !== undefined) at = writeJump(bytes, at, jump);
-  return nextJump === undefined ? at : writeJump(bytes, at, nextJump);
+      (lease === 0n ? 0 : flags.lease) |
+      (jump === undefined ? 0 : flags.jump) |
+      (nextJump === undefined ? 0 : flags.nextJump),
+  );
+  writer.number(latest.main).number(latest.sub);
+  writer.number(entry.createRevision).number(entry.version).number(entry.depth);
+  if (lease !== 0n) writer.raw(leaseBytes(lease));
+  if (jump !== undefined) writeJump(writer, jump);
+  if (nextJump !== undefined) writeJump(writer, nextJump);
+  return packed.finish();
 }
 
 export function decodeEntry(bytes: Uint8Array): IndexEntry {
@@ -149,8 +135,8 @@ export function isLive(bytes: Uint8Array): boolean {
   return (bytes[0]! & flags.deleted) === 0;
 }
 
-function writeJump(bytes: Uint8Array, at: number, { main, sub, depth }: Jump): number {
-  return writeNumber(bytes, writeNumber(bytes, writeNumber(bytes, at, main), sub), depth);
+function writeJump(writer: ByteWriter, { main, sub, depth }: Jump): void {
+  writer.number(main).number(sub).number(depth);
 }
 
 function readJump(reader: ByteReader): Jump {

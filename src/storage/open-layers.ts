@@ -106,9 +106,9 @@ export class OpenLayers {
 
   /** Hands the changes over as read-only layers, from the top. */
   take(): { readonly layers: readonly LayerView[]; readonly bytes: number } {
+    const { bytes } = this;
     const changed = this.decoded?.takeChanged();
     const layers = [changed, this.#table.snapshot(), this.#run].filter(hasEntries);
-    const bytes = (changed?.bytes ?? 0) + this.#tableBytes + this.#run.bytes;
     this.#renew();
     return { layers, bytes };
   }
@@ -127,7 +127,7 @@ export class OpenLayers {
   }
 
   get #decodedCount(): number {
-    return this.decoded?.changedCount ?? 0;
+    return this.decoded?.size ?? 0;
   }
 
   /** The size counted for a table's entry, or 0 if `value` is undefined. `| 0` keeps V8 on integers. */

@@ -37,8 +37,7 @@ const copies = new ByteSlab();
 
 export class Run implements LayerView {
   size = 0;
-  /** The block in which {@link Run.reserve} has made room. */
-  block: Uint8Array = noBlock;
+  #block: Uint8Array = noBlock;
   #view: DataView = noView;
   #used = 0;
   #blocks: Uint8Array[] = [];
@@ -74,27 +73,31 @@ export class Run implements LayerView {
 
   /** Copies an entry to the end. */
   add(key: Uint8Array, value: Layered): void {
-    const valueBytes = value === null ? 0 : value.length | 0;
-    const at = this.reserve(key.length + valueBytes);
-    const keyEnd = at + (key.length | 0);
-    this.block.set(key, at);
-    if (value === null) return this.#close(packedKinds.remove, keyEnd, keyEnd);
-    this.block.set(value, keyEnd);
-    this.finish(keyEnd, keyEnd + valueBytes);
-  }
-
-  /** Returns where in {@link Run.block} to write a key and its value. Then call {@link Run.finish}. */
-  reserve(bytesMax: number): number {
-    const neededBytes = packedHeadBytes + bytesMax + sumBytes;
-    const fits = this.#used + neededBytes <= this.block.length && this.#used <= offsetMask;
-    if (!fits) this.#addBlock(neededBytes);
-    return this.#used + packedHeadBytes;
-  }
-
-  finish(keyEnd: number, valueEnd: number): void {
-    const key = { bytes: this.block, from: this.#used + packedHeadBytes, end: keyEnd };
-    this.#view.setUint32(valueEnd, recordSum(key, this.#view, keyEnd, valueEnd), true);
-    this.#close(packedKinds.put, keyEnd, valueEnd + sumBytes);
+    const recordBytes = value === null ? 0 : (value.length + sumBytes) | 0;
+    const entryBytes = (packedHeadBytes + key.length + recordBytes) | 0;
+    const fits = this.#used + entryBytes <= this.#block.length && this.#used <= offsetMask;
+    if (!fits) this.#addBlock(entryBytes);
+    const block = this.#block;
+    const view = this.#view;
+    const at = this.#used;
+    const kind = value === null ? packedKinds.remove : packedKinds.put;
+    writePackedHead(view, at, kind, key.length, recordBytes);
+    block.set(key, at + packedHeadBytes);
+    if (value !== null) {
+      const from = at + entryBytes - recordBytes;
+      const end = at + entryBytes - sumBytes;
+      block.set(value, from);
+      const sum = recordSum(
+        { bytes: block, from: at + packedHeadBytes, end: from },
+        view,
+        from,
+        end,
+      );
+      view.setUint32(end, sum, true);
+    }
+    this.#places[this.size++] = ((this.#blocks.length - 1) << offsetBits) | at;
+    this.#bytes += entryBytes;
+    this.#used = at + entryBytes;
   }
 
   /** Keeps the first `size` entries, which must include those of every snapshot. */
@@ -104,7 +107,7 @@ export class Run implements LayerView {
       this.#blocks.length = (place >>> offsetBits) + 1;
       this.#lengths.length = place >>> offsetBits;
       this.#use(this.#blocks.at(-1)!, place & offsetMask);
-      this.#bytes -= packedEnd(this.block, this.#used) - this.#used;
+      this.#bytes -= packedEnd(this.#block, this.#used) - this.#used;
     }
   }
 
@@ -143,25 +146,20 @@ export class Run implements LayerView {
   }
 
   #addBlock(neededBytes: number): void {
-    const grownBytes = Math.min(Math.max(4 * this.block.length, firstBlockBytes), packedBlockBytes);
+    const grownBytes = Math.min(
+      Math.max(4 * this.#block.length, firstBlockBytes),
+      packedBlockBytes,
+    );
     const spare = neededBytes <= packedBlockBytes ? spareBlocks.pop() : undefined;
     if (this.#blocks.length > 0) this.#lengths.push(this.#used);
     this.#use(spare ?? new Uint8Array(Math.max(grownBytes, neededBytes)), 0);
-    this.#blocks.push(this.block);
+    this.#blocks.push(this.#block);
   }
 
   #use(block: Uint8Array, used: number): void {
-    this.block = block;
+    this.#block = block;
     this.#view = new DataView(block.buffer);
     this.#used = used;
-  }
-
-  #close(kind: number, keyEnd: number, end: number): void {
-    const at = this.#used;
-    writePackedHead(this.#view, at, kind, keyEnd - at - packedHeadBytes, end - keyEnd);
-    this.#places[this.size++] = ((this.#blocks.length - 1) << offsetBits) | at;
-    this.#bytes += end - at;
-    this.#used = end;
   }
 
   /** The number of entries before `key`. */
