@@ -116,6 +116,7 @@ export class Run {
     const { name } = request.method;
     const disturbsWatches = name === 'Compact' || changesAccess.test(name);
     if (disturbsWatches) await this.watches.compare();
+    if (name === 'Compact') this.watches.compactions++;
     const logins = this.#logins(user);
     const ours = await this.#sides[1].answer(request, logins[1]);
     const isRevoked = this.#revoked.has(user) || !this.#passwords.has(user);

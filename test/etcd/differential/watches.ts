@@ -25,11 +25,14 @@ export interface Watched {
   readonly range: Json;
   /** Whose permissions keep it alive; empty if nobody's do. */
   user: string;
+  /** The number of compactions before it began, if it began in the past. */
+  readonly compactions: number | undefined;
 }
 
 export class Watches {
   readonly live = new Set<Watched>();
   readonly counts = { events: 0, rejected: 0, onOldStreams: 0, kept: 0, revoked: 0 };
+  compactions = 0;
   readonly #sides: readonly Side[];
   readonly #streams: Streams[] = [];
 
@@ -60,13 +63,22 @@ export class Watches {
     const [theirs, ours] = replies() as [Json, Json];
     // Unlike etcd, Quorate ends a stream that begins with an invalid token.
     if (at === 0 && /invalid auth token/.test(ours.message)) {
-      expect(theirs.cancel_reason).toContain(ours.message);
+      // etcd rejects a negative revision before it looks at the token.
+      const isNegative = Number(request.json.create_request.start_revision) < 0;
+      expect(theirs.cancel_reason).toContain(isNegative ? 'has been compacted' : ours.message);
       this.#streams.pop();
       for (const call of calls) call.close();
     } else expect(comparable('Watch', ours)).toBe(comparable('Watch', theirs));
     if (theirs.canceled) return void this.counts.rejected++;
-    const { key = 'AA==', range_end = '' } = request.json.create_request;
-    const watched = { streams, id: theirs.watch_id ?? '0', range: { key, range_end }, user };
+    const { key = 'AA==', range_end = '', start_revision } = request.json.create_request;
+    const compactions = start_revision === undefined ? undefined : this.compactions;
+    const watched = {
+      streams,
+      id: theirs.watch_id ?? '0',
+      range: { key, range_end },
+      user,
+      compactions,
+    };
     this.live.add(watched);
     return watched;
   }
@@ -82,11 +94,26 @@ export class Watches {
     for (const watched of this.live) {
       const isLevel = () => new Set(transcripts(watched).map(({ length }) => length)).size === 1;
       // If the wait fails, the comparison says more.
-      await until('the same number of events', isLevel, 20_000).catch(() => {});
+      await until(
+        'the same number of events',
+        () => isLevel() || this.#wasOvertaken(watched),
+        20_000,
+      ).catch(() => {});
+      if (this.#wasOvertaken(watched)) {
+        this.drop(watched);
+        continue;
+      }
       const [theirs, ours] = transcripts(watched).map((items) => comparable('Watch', items));
       expect(ours, `the watch of ${JSON.stringify(watched.range)}`).toBe(theirs);
       if (transcripts(watched)[0]!.at(-1)?.canceled) this.drop(watched);
     }
+  }
+
+  /** etcd catches a watch up only every 100 ms, so a compaction just after its start can still cancel it. */
+  #wasOvertaken(watched: Watched): boolean {
+    const [theirs] = transcripts(watched);
+    const wasCompactedSince = this.compactions > (watched.compactions ?? Number.POSITIVE_INFINITY);
+    return wasCompactedSince && theirs!.length === 1 && theirs![0]!.compact_revision !== undefined;
   }
 
   /** Unlike etcd, Quorate cancels a watch exactly if its user may no longer read the range. */
