@@ -11,7 +11,7 @@
  */
 import { BytePair } from '../base/byte-pair.ts';
 
-/** Only the LMDB store itself packs `append` and `clear`. */
+/** `append` is a put whose key probably sorts last. Only the LMDB store itself packs `clear`. */
 export const packedKinds = { put: 0, append: 1, remove: 2, clear: 3 } as const;
 export const packedHeadBytes = 7;
 /** The usual size of a buffer that holds entries. */

@@ -58,7 +58,7 @@ const longerBy = 8;
  * A run may grow by this multiple of `muchBytes` before it counts. The longer a flush waits, the more
  * writes to the same keys it saves, and a run takes little memory.
  */
-const freeRunFactor = 3;
+const freeRunFactor = 7;
 
 const markKey = Uint8Array.of(0);
 

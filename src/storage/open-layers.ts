@@ -21,7 +21,7 @@ export class OpenLayers {
   decoded: DecodedLayer | undefined;
   #table = new WriteTable();
   #tableBytes = 0;
-  #run = new Run();
+  #run = new Run('append');
   #committedRunSize = 0;
   readonly #undo = new UndoList<Uint8Array, Layered>();
   readonly #takesLargeBatches: boolean;
@@ -122,7 +122,7 @@ export class OpenLayers {
   #renew(): void {
     this.#table = new WriteTable();
     this.#tableBytes = 0;
-    this.#run = new Run();
+    this.#run = new Run('append');
     this.#committedRunSize = 0;
   }
 

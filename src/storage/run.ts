@@ -28,7 +28,7 @@ const firstBlockBytes = 4_096;
 const spareBlocks: Uint8Array[] = [];
 /** Beside those of the last flush. So the spares shrink when the writes slow down. */
 const olderSparesMax = 8;
-const sparesMax = 40;
+const sparesMax = 56;
 
 const noBlock = new Uint8Array(0);
 const noView = new DataView(noBlock.buffer);
@@ -37,6 +37,7 @@ const copies = new ByteSlab();
 
 export class Run implements LayerView {
   size = 0;
+  readonly #kind: number;
   #block: Uint8Array = noBlock;
   #view: DataView = noView;
   #used = 0;
@@ -46,6 +47,11 @@ export class Run implements LayerView {
   readonly #lengths: number[] = [];
   #bytes = 0;
   #isShared = false;
+
+  /** @param kind `append` if the keys usually sort after all stored ones */
+  constructor(kind: 'put' | 'append' = 'put') {
+    this.#kind = packedKinds[kind];
+  }
 
   /** Lets later runs reuse the blocks, except those of snapshots. Nothing may read these runs again. */
   static recycle(runs: readonly Run[]): void {
@@ -80,7 +86,7 @@ export class Run implements LayerView {
     const block = this.#block;
     const view = this.#view;
     const at = this.#used;
-    const kind = value === null ? packedKinds.remove : packedKinds.put;
+    const kind = value === null ? packedKinds.remove : this.#kind;
     writePackedHead(view, at, kind, key.length, recordBytes);
     block.set(key, at + packedHeadBytes);
     if (value !== null) {

@@ -19,6 +19,9 @@ const chunkEntriesMax = 512;
 const chunkEntriesStep = 4;
 const firstChunkEntries = 32;
 
+/** The two lengths of a pair that fits a chunk. */
+const lengthsBytesMax = 6;
+
 /** The maximum size of a key or value, used to detect a corrupt length. */
 const fieldBytesMax = 2 ** 30;
 
@@ -54,6 +57,11 @@ function* chunksOf(snapshot: LayeredSnapshot, mayReuse: boolean): Generator<Uint
     for (const { key, value } of snapshot.borrowedPairs()) {
       if (entries === entriesMax) yield take();
       entries++;
+      const pairBytes = key.length + value.length;
+      if (length + pairBytes + lengthsBytesMax < chunkBytes) {
+        length = writer.bytes(key).bytes(value).length;
+        continue;
+      }
       for (const field of [key, value]) {
         writer.number(field.length);
         length += numberBytes(field.length);

@@ -47,6 +47,18 @@ export function ioProgram(load: NodeJS.Require): Perform {
   let addressOf: (bytes: Uint8Array) => number;
   let bytes = scratch;
 
+  const appended = { append: true };
+
+  /** An append saves the search and fills pages completely. It returns false if the key is not the last. */
+  function putLast(
+    database: RootDatabase<Uint8Array, Uint8Array>,
+    key: Uint8Array,
+    value: Uint8Array,
+  ) {
+    const isPut: unknown = database.putSync(key, value, appended);
+    if (isPut !== true) database.putSync(key, value);
+  }
+
   const calls = {
     write: (descriptor: number, length: number, position: number | null) =>
       fs.writeSync(descriptor, bytes, 0, length, position),
@@ -85,7 +97,7 @@ export function ioProgram(load: NodeJS.Require): Perform {
           value.end = value.start + head.getUint32(at + 3);
           const key = bytes.subarray(at + 7, value.start);
           if (kind === 0) database.putSync(key, value);
-          else if (kind === 1) database.putSync(key, value, { append: true });
+          else if (kind === 1) putLast(database, key, value);
           else if (kind === 2) database.removeSync(key);
           else database.clearSync();
         }

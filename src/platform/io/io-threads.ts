@@ -10,7 +10,7 @@ import { type IoReply, type IoRequest, type IoSetup, ioLoop, ioProgram } from '.
 import { WriteSlot } from './write-slot.ts';
 
 /** Only the pages that calls have used take memory. */
-export const scratchBytes = 8 * 2 ** 20;
+export const scratchBytes = 16 * 2 ** 20;
 /** A call that has waited this long starts another thread. */
 const waitMsMax = 10;
 /** A thread whose call has run this long no longer counts towards `workingMax`. */

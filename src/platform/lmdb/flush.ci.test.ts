@@ -88,10 +88,21 @@ describe.each([
     await close();
   });
 
+  test('an appended key is stored although a later one exists', async () => {
+    setUp();
+    const { raw, store, flush, close } = await opened(folder());
+    store.put(keyOf(5), keyOf(5));
+    await flush();
+    for (const at of [4, 6]) store.append(keyOf(at), keyOf(at));
+    await flush();
+    expect([4, 5, 6].map((at) => raw.get(keyOf(at))?.[3])).toEqual([4, 5, 6]);
+    await close();
+  });
+
   test('a flush of many megabytes is written in slices', async () => {
     setUp();
     const { store, flush, close } = await opened(folder());
-    for (let at = 0; at < 100; at++) store.put(keyOf(at), new Uint8Array(100_000).fill(at));
+    for (let at = 0; at < 100; at++) store.put(keyOf(at), new Uint8Array(200_000).fill(at));
     expect(await flush()).toBeGreaterThan(10);
     expect(store.get(keyOf(99))?.at(-1)).toBe(99);
     await close();
