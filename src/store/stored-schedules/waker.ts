@@ -19,6 +19,8 @@ import { type Due, ScheduleTable, type Stored } from './table.ts';
 
 /** Few enough that other calls never queue behind many of them. */
 const firedAtOnce = 32;
+/** Most scans find one due entry, and need only the next one's time. */
+const firstPageSize = 2;
 /** Timers do not follow the wall clock, so a long wait reads it again at this interval. */
 const recheckMs = 30_000;
 
@@ -77,13 +79,14 @@ class Waker {
   async #fireAllDue(): Promise<number> {
     const { clock } = this.#context.core;
     for (let after: Due | undefined; ; ) {
-      const entries = await this.#table.upcoming(firedAtOnce, after, { signal: this.#signal });
+      const limit = after === undefined ? firstPageSize : firedAtOnce;
+      const entries = await this.#table.upcoming(limit, after, { signal: this.#signal });
       const nowMs = clock.wallMs();
       const due = entries.filter(({ timeMs }) => timeMs <= nowMs);
       await Promise.all(
         due.map((each) => this.#fire(each).catch((error) => this.#skipInvalid(each, error))),
       );
-      if (due.length < firedAtOnce) return entries[due.length]?.timeMs ?? Infinity;
+      if (due.length < limit) return entries[due.length]?.timeMs ?? Infinity;
       after = due.at(-1);
     }
   }
