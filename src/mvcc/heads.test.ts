@@ -21,7 +21,7 @@ const rows = (view: Pick<ModelWorld['store'], 'range'>): string[] =>
 
 test('a rollback takes back changed, new, deleted and dropped heads, and their history', () => {
   const world = flushedWorld();
-  put(world, 'flushed', 'dropped');
+  put(world, 'flushed', 'changed', 'deleted', 'dropped');
   world.flush(2);
   put(world, 'changed', 'deleted', 'dropped');
   world.model.save();
@@ -45,7 +45,10 @@ test('a rollback takes back changed, new, deleted and dropped heads, and their h
 });
 
 test('a write that only reaches the heads and the run counts as uncommitted', () => {
-  const { store } = flushedWorld();
+  const world = flushedWorld();
+  const { store } = world;
+  put(world, 'a');
+  world.flush(2);
   new KeyWriter(partsOf(store)).put(bytes('a'), bytes('x'), 0n);
   expect(() => store.snapshot()).toThrow('during a command');
 });
@@ -68,6 +71,7 @@ test('a snapshot keeps its entries while they are overwritten and their buffers 
 test('a scan changes nothing, so it may run inside another', () => {
   const world = flushedWorld();
   put(world, 'a', 'b', 'c');
+  put(world, 'a', 'c');
   const bytesBefore = world.store.layerBytes;
   const counts = Array.from(world.store.range({}), () => rows(world.store).length);
   expect(counts).toEqual(counts.map(() => counts.length));
@@ -77,11 +81,14 @@ test('a scan changes nothing, so it may run inside another', () => {
 test('keys beyond the limit go to the table, and a flush makes room again', () => {
   const world = flushedWorld();
   const heads = Heads.of(world.store);
-  put(world, ...Array.from({ length: headsMax }, (_, at) => `k${at}`), 'beyond');
+  const keys = [...Array.from({ length: headsMax }, (_, at) => `k${at}`), 'beyond'];
+  put(world, ...keys);
+  expect(heads.size, 'new keys have no heads').toBe(0);
+  put(world, ...keys);
   expect([heads.size, heads.find('beyond')]).toEqual([headsMax, undefined]);
   world.flush(2);
   put(world, 'beyond');
-  expect([heads.size, heads.find('beyond')?.version]).toEqual([1, 2]);
+  expect([heads.size, heads.find('beyond')?.version]).toEqual([1, 3]);
   const { kvs, count } = world.model.range(all({ limit: 1 }));
   expect([show(kvs[0]!), count]).toEqual([expect.stringContaining('beyond'), headsMax + 1]);
 });

@@ -1,5 +1,5 @@
 /**
- * The index entries of recently written keys, as objects. A write replaces one without reading,
+ * The index entries of recently overwritten keys, as objects. A write replaces one without reading,
  * decoding or encoding anything, and a flush encodes each changed one once.
  *
  * They form a sorted layer of the store, so reads, scans and snapshots see them like any other entry.

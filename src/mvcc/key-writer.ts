@@ -128,7 +128,9 @@ export class KeyWriter {
     parts.pages.touched(key);
     const entry = entryAfter(parts, before, state, { main: this.#main, sub: this.changes++ });
     const record = writeRecord(parts, key, value, entry, before);
-    const hasHead = name !== undefined && parts.heads!.set(name, entry);
+    // Many keys are written only once, and a head would make each of those cost more.
+    const isRewrite = before !== undefined;
+    const hasHead = isRewrite && name !== undefined && parts.heads!.set(name, entry);
     if (!hasHead) parts.index.set(key, entry, place);
     if (!this.#collectsEvents) return;
     const event = new Change(parts, this.#main, record);

@@ -137,10 +137,10 @@ function actionOf(random: SeededRandom, revision: number): (model: Model) => unk
   return (model) => model.compactionStep(400);
 }
 
-/** Writes more new keys than there are heads, and deletes them in a staged write. */
+/** Overwrites more keys than there are heads, and deletes them in a staged write. */
 function burst(model: Model): void {
   const keys = Array.from({ length: headsMax + 500 }, (_, at) => bytes(`m${at}`));
-  model.change(keys.map((key) => ({ key, value: key, lease: 0n })));
+  for (const _ of [1, 2]) model.change(keys.map((key) => ({ key, value: key, lease: 0n })));
   const command: KvCommand = {
     type: 'delete-range',
     key: bytes('m1'),
