@@ -154,11 +154,12 @@ describe('a key with the id of running work', () => {
         await t.sleep(5_000);
         const { commands } = await t.store.machine('bank', bank);
         await commands.add(undefined, { idempotencyKey: id });
-        void t.sleep(100).then(() => commands.add(undefined, { idempotencyKey: `${id}:late` }));
       };
       const abandonAfterMs = how === 'abandoned' ? 100 : 60_000;
       void queue.work(handler, { abandonAfterMs, signal: stop.signal, drainMs: 0 });
       await t.within(6_000, queue.push(1, { id: 'job' }));
+      const { commands } = await t.store.machine('bank', bank);
+      await commands.add(undefined, { idempotencyKey: 'job:late' });
       expect(keysIn(t)).toEqual(['add/job', 'add/job:late']);
       await passClosed(t, dayMs);
       expect(keysIn(t)).toEqual(['add/job']);
