@@ -5,6 +5,9 @@
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
+// This also keeps the process alive while only an I/O thread works.
+process.on('disconnect', () => process.exit(1));
+
 /** @param {string} path */
 const load = (path) => import(new URL(`../../dist/src/${path}.js`, import.meta.url).href);
 const [directory, commits] = process.argv.slice(2);
@@ -70,7 +73,6 @@ function renewSnapshot() {
   snapshot = openSnapshot();
 }
 
-process.on('disconnect', () => process.exit(1));
 process.on('message', async (/** @type {number} */ target) => {
   while (index < target) {
     for (let left = 500; left > 0 && index < target; left--) model.apply(commandAt(++index));
