@@ -29,9 +29,22 @@ export function acquireHandle(
   names: string | readonly string[],
   options: LockHandleOptions,
 ): Promise<LockHandle> {
-  return new Promise((resolve, reject) => {
-    runLockTask(core, 'lock', () => hold(core, names, options, resolve)).catch(reject);
+  const handle = new Promise<LockHandle>((resolve, reject) => {
+    const onTooLate = (error: QuorateError): void => {
+      // A suspended handler may never get to await it, and an unhandled rejection would end the process.
+      handle.catch(() => {});
+      reject(error);
+    };
+    const receiver = { onHeld: resolve, onTooLate };
+    runLockTask(core, 'lock', () => hold(core, names, options, receiver)).catch(reject);
   });
+  return handle;
+}
+
+interface HandleReceiver {
+  onHeld(handle: LockHandle): void;
+  /** The calling handler was suspended while it waited, so nothing would release the handle. */
+  onTooLate(error: QuorateError): void;
 }
 
 /** Resolves once the handle is released. */
@@ -39,7 +52,7 @@ async function hold(
   core: Core,
   names: string | readonly string[],
   options: LockHandleOptions,
-  onHeld: (handle: LockHandle) => void,
+  { onHeld, onTooLate }: HandleReceiver,
 ): Promise<void> {
   checkOptionsStrictly(options, { ...semaphoreOptionNames, holdMs: 'number' });
   const holdMs = options.holdMs ?? Number.POSITIVE_INFINITY;
@@ -48,10 +61,13 @@ async function hold(
   const owners = ownersOfHandle(core);
   const stopped = new CancelController();
   const unlisten = whenFired([options.signal], (reason) => stopped.fire(reason));
+  const dropped = new CancelController();
+  const unwatch = whenDropped(owners, () => dropped.fire(undefined));
   const subject = keys.join(', ');
   const locks = await traceLockWait(subject, () =>
     acquireAll(core, keys, { ...options, signal: stopped }),
   ).catch((error: unknown) => {
+    unwatch();
     unlisten();
     throw error;
   });
@@ -65,7 +81,6 @@ async function hold(
   const cancelTimer = after(core.clock, holdMs, () =>
     expire(`for longer than holdMs (${holdMs} ms)`),
   );
-  const unwatch = whenDropped(owners, () => expire('by a queue handler that was suspended'));
   const release = async (): Promise<void> => {
     cancelTimer();
     unwatch();
@@ -77,7 +92,9 @@ async function hold(
     await release();
     if (expiry !== undefined || locks.lost) throw expiry ?? lockLost(subject);
   };
+  whenFired([dropped], () => expire('by a queue handler that was suspended'));
   const { lost: _, ...held } = locks;
-  onHeld({ ...held, release, [Symbol.asyncDispose]: dispose });
+  if (expiry === undefined) onHeld({ ...held, release, [Symbol.asyncDispose]: dispose });
+  else onTooLate(expiry);
   await new Promise((resolve) => released.subscribe(resolve));
 }

@@ -1,6 +1,6 @@
 /** `store.acquire()` in the handlers of queues and workflows. */
 import { describe, expect, it, vi } from 'vitest';
-import type { Store } from '../../../src/store.ts';
+import type { LockHandle, Store } from '../../../src/store.ts';
 import { rig } from '../support/rig.ts';
 
 const isFree = (store: Store, name: string) =>
@@ -42,6 +42,35 @@ describe.each(['first', 'later'])('handlers that suspend with a handle (%s call)
       ['sleeps', false],
     ]);
     expect(outside.signal.aborted).toBe(false);
+  });
+});
+
+describe('a handler that suspends while it waits for a handle', () => {
+  type Wait = (handle: Promise<LockHandle>, nap: Promise<unknown>) => Promise<unknown>;
+  const waits: Record<string, Wait> = {
+    'beside a sleep': (handle, nap) => Promise.all([handle, nap]),
+    'after a sleep': (_, nap) => nap,
+    'in a race with a sleep': (handle, nap) => Promise.race([handle, nap]),
+  };
+
+  it.each(Object.entries(waits))('does not keep it, if it awaits it %s', async (_, wait) => {
+    const t = rig();
+    const blocker = await t.other.acquire('a');
+    void t.queue.work(async (_, run) => {
+      const handle = t.store.acquire('a');
+      await wait(handle, run.sleep('nap', 60_000));
+      const held = await handle;
+      t.seen.push(held.signal.aborted);
+      await run.step('s', () => {});
+      await held.release();
+    });
+    const id = await t.queue.push(1);
+    await t.pass(5_000);
+    expect((await t.queue.get(id))?.state).toBe('sleeping');
+    await blocker.release();
+    await t.within(120_000, t.queue.result(id));
+    expect(t.seen).toEqual([false]);
+    expect(await isFree(t.other, 'a')).toBe(true);
   });
 });
 
