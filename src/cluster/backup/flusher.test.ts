@@ -74,3 +74,13 @@ test('requests that can wait share a run every 500 ms, and delay no other reques
   expect([await Promise.all(waiting), flush.mock.calls.length]).toEqual([[500, 500], 2]);
   expect(await rig.timed(flusher.answer(undefined))).toBe(50);
 });
+
+test('a member that has stepped in logs that it cannot ask the coordinator, and uploads', async (rig) => {
+  const { flusher, flush, fake } = flushing(rig);
+  flush.mockImplementation(() => rig.pass(1_000).then(() => []));
+  const { ticket } = await flusher.answer(undefined);
+  vi.spyOn(fake.control, 'leads', 'get').mockReturnValue(false);
+  const ask = () => Promise.reject(new Error('no leader'));
+  expect(await flusher.route({ type: 'flush', ticket }, ask, { isHealthy: true })).toEqual({});
+  expect(rig.lines.join()).toContain('debug: could not ask the coordinator for an upload');
+});

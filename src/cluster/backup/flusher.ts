@@ -96,7 +96,10 @@ export class Flusher {
   ): Promise<FlushProgress> {
     const [, known] = ticket?.split(ticketSeparator) ?? [];
     // This member's own run goes on without a coordinator, and reports its own failures.
-    const asking = askCoordinator(known).catch(() => undefined);
+    const asking = askCoordinator(known).catch((err: unknown) => {
+      this.#member.logger.debug({ err }, 'could not ask the coordinator for an upload');
+      return undefined;
+    });
     const own = await this.answer(ticket, canWait);
     if (own.ticket === undefined) return own;
     const theirs = await asking;
