@@ -4,6 +4,7 @@
  */
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { isolations } from '../../primitives/queue/lifecycle.ts';
 import { reportLostClaim } from '../../primitives/queue/lost-claims.ts';
 import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
@@ -398,12 +399,11 @@ export class Worker implements AttemptOwner {
     const cancel =
       timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => this.#changed());
     return new Promise((resolve) => {
-      // Assigned directly to a property, it would stay in memory until a full collection.
-      this.#onChange = (): void => {
+      this.#onChange = shortLived((): void => {
         cancel?.();
         // Wait for the end of the turn, so that one claim refills all slots freed during it.
         clock.endOfTurn(resolve);
-      };
+      });
     });
   }
 
