@@ -333,6 +333,10 @@ export function countSpared(queue: QueueState, { state }: RecordItem, change: 1 
   assert(queue.spared[state] >= 0, 'each spared item is counted');
 }
 
+/** Whether send-or-start has reached it. An item that has moved to another id no longer has its starter. */
+export const hasHadKeptEvents = ({ hasStarter, formerId }: RecordItem): boolean =>
+  hasStarter === true || formerId !== undefined;
+
 /** Whether a parent's retry may resume this cancelled item, which then needs its waits and events. */
 export const mayResume = ({ isOrphan, isAbandoned }: RecordItem): boolean =>
   isOrphan === true && !isAbandoned;

@@ -10,6 +10,7 @@ import { ownerOf } from './notices.ts';
 import {
   defaultRetention,
   type FinishedState,
+  hasHadKeptEvents,
   hasOwnRetention,
   isFinished,
   type QueueState,
@@ -32,8 +33,7 @@ export interface Finished extends Items {
 export function spareIfNeeded(items: Finished, item: RecordItem): boolean {
   if (!items.view.has('spared-items')) return false;
   assert(isFinished(item.state) && !item.isSpared, 'an item is spared once, after it has finished');
-  const hasHadKeptEvents = item.hasStarter || item.formerId !== undefined;
-  const mayHaveReadEvents = hasHadKeptEvents && item.eventMode !== 'yielding';
+  const mayHaveReadEvents = hasHadKeptEvents(item) && item.eventMode !== 'yielding';
   const isNeeded =
     item.state === 'failed'
       ? mayHaveReadEvents || hasFailedByWaiting(item)

@@ -9,8 +9,13 @@
  *
  * The idempotency key of a dropped event is forgotten, so the event can be sent again.
  */
-import type { QueueState, RecordItem } from '../queue/queue-state.ts';
-import { isFinished, queueKey } from '../queue/queue-state.ts';
+import {
+  hasHadKeptEvents,
+  isFinished,
+  type QueueState,
+  queueKey,
+  type RecordItem,
+} from '../queue/queue-state.ts';
 import type { DropReason } from '../view.ts';
 import {
   addEventSize,
@@ -28,8 +33,7 @@ const yields = ({ kept }: StoredEvent): boolean => kept?.yields === true;
 
 /** What the run's events are once the transaction has sent it one. Call it before `setStarter`. */
 export function modeAfterTransaction(item: RecordItem): RecordItem['eventMode'] {
-  const hasHadKeptEvents = item.hasStarter === true || item.formerId !== undefined;
-  return !hasHadKeptEvents || item.eventMode === 'yielding' ? 'yielding' : 'mixed';
+  return !hasHadKeptEvents(item) || item.eventMode === 'yielding' ? 'yielding' : 'mixed';
 }
 
 /** For a run that begins with the events that `previous` has left. */
@@ -50,7 +54,7 @@ export function leftOver(event: StoredEvent): StoredEvent {
 
 /** Drops the oldest events that give way, until the inbox is within its limits. */
 export function makeRoom(items: Items, item: RecordItem): void {
-  if (!item.hasStarter && item.formerId === undefined) return;
+  if (!hasHadKeptEvents(item)) return;
   const { events = [] } = journalOf(items, item) ?? {};
   const candidates = events.filter((event) => givesWay(event, item));
   if (candidates.length === 0) return;
@@ -67,7 +71,7 @@ export function makeRoom(items: Items, item: RecordItem): void {
 /** Call it for a cancelled item, or for a failed one that is about to be deleted. */
 export function dropYielding(items: Items, item: RecordItem, reason: DropReason): void {
   // No other item can have any, which saves reading its journal.
-  if (!item.hasStarter && item.formerId === undefined) return;
+  if (!hasHadKeptEvents(item)) return;
   drop(items, item, new Set(journalOf(items, item)?.events.filter(yields)), reason);
 }
 

@@ -253,12 +253,9 @@ export class WriteBuffer {
 
   #supported(ttls: Changes['ttls']): Changes['ttls'] {
     const core = this.#core;
-    if (
-      core.isStrict ||
-      !core.executor.cluster.isNative ||
-      core.executor.cluster.has('full-writes')
-    )
-      return ttls;
+    const { cluster } = core.executor;
+    const ignoresTtls = !core.isStrict && cluster.isNative && !cluster.has('full-writes');
+    if (!ignoresTtls) return ttls;
     warnOnce(
       '`ttlMs` is ignored in writes and transactions until every member runs 0.4',
       core.logger,

@@ -38,7 +38,6 @@ export interface Invalidation {
 
 const optionNames: NamesOf<CacheOptions> = { ttlMs: true, staleMs: true, bytesMax: true };
 const getOptionNames: NamesOf<GetOrSetOptions> = { tags: 'list', signal: 'signal' };
-/** @internal */
 const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
 
 /** Caches values in this process, and removes them from all processes on request. */
@@ -109,7 +108,6 @@ export class Cache<Value, Given = Value> {
   }
 }
 
-/** @internal */
 function textsOf(name: string, texts: readonly string[] | undefined): readonly string[] {
   for (const text of texts ?? [])
     if (typeof text !== 'string') throw wrongValue(name, text, 'a string');

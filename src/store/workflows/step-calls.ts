@@ -296,11 +296,9 @@ export class StepCalls {
   }
 
   async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {
-    const isDoubtful =
-      (mayBeDone &&
-        call.branch.isRacing &&
-        this.#link.host.context.core.executor.cluster.has('doubtful-steps')) ||
-      undefined;
+    const { cluster } = this.#link.host.context.core.executor;
+    const mayBeDoneInRace = mayBeDone && call.branch.isRacing;
+    const isDoubtful = (mayBeDoneInRace && cluster.has('doubtful-steps')) || undefined;
     if (this.#records.isCurrent)
       return this.#commands.about(call, 'postpone a step', postponeStep, { delayMs, isDoubtful });
     this.postponeMs = Math.max(this.postponeMs, delayMs);

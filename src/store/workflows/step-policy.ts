@@ -60,11 +60,10 @@ export function stepPolicyOf(
   const crashes =
     (isStrict ? strictly : lenientReader(name))('crashes', options.crashes, crashesOf) ??
     defaults.crashes;
+  const forgivesCrashes =
+    crashes && core.executor.cluster.mayUse('retry-policies', optionOf(name, 'crashes'));
   return {
-    crashes:
-      crashes && core.executor.cluster.mayUse('retry-policies', optionOf(name, 'crashes'))
-        ? crashes
-        : 0,
+    crashes: forgivesCrashes ? crashes : 0,
     backoff: defaults.backoff,
     attempts: wireCount(attempts),
     retryMs: wireDuration(retryMs),

@@ -23,12 +23,8 @@ export function batched(
   }))
     .filter(({ call, steps }) => call.state === 'branching' && steps.length >= recordsMin)
     .sort((a, b) => b.steps.length - a.steps.length);
-  if (
-    until === undefined ||
-    widest === undefined ||
-    !link.host.context.core.executor.cluster.has('wake-batches')
-  )
-    return suspension;
+  if (until === undefined || widest === undefined) return suspension;
+  if (!link.host.context.core.executor.cluster.has('wake-batches')) return suspension;
   const { call, steps } = widest;
   const { nowMs } = commands;
   const map = groupPath(call.ref);
