@@ -63,7 +63,7 @@ async function compareViewers(): Promise<void> {
   const { store, shop } = await openShop(current);
   const newSeries = () => ({ latencies: [] as Latency[], growthsKib: [] as number[] });
   const [alone, viewed] = [newSeries(), newSeries()];
-  let results = 0;
+  let [results, measuredResults] = [0, 0];
   await sell(shop, newSeries());
   for (let round = 0; round < rounds; round++) {
     await sell(shop, alone);
@@ -71,14 +71,17 @@ async function compareViewers(): Promise<void> {
     const views = Array.from({ length: viewers }, async () => {
       for await (const _ of shop.live.plan(undefined, { signal: stop.signal })) results++;
     });
-    await sleep(100);
+    // A viewer allocates about 200 bytes once, during its first results. Only later growth is a leak.
+    await sell(shop, newSeries());
+    const resultsBefore = results;
     await sell(shop, viewed);
+    measuredResults += results - resultsBefore;
     stop.abort();
     await Promise.all(views);
   }
   await store.close();
   console.log(
-    `results per viewer and command: ${(results / viewers / viewed.latencies.length).toFixed(2)}`,
+    `results per viewer and command: ${(measuredResults / viewers / viewed.latencies.length).toFixed(2)}`,
   );
   for (const clock of ['wall', 'cpu'] as const) {
     const [without, within] = [alone, viewed].map(
@@ -119,10 +122,12 @@ async function compareCpu(): Promise<void> {
       }
     return totals;
   };
+  // Long enough for several flushes and full collections, each of which would skew a short run.
+  const measuredRounds = 60 * rounds;
   for (const hasKeys of [false, true])
     for (const inFlight of [32, 1]) {
       const before = await run({ inFlight, hasKeys }, 30);
-      const [own, other] = (await run({ inFlight, hasKeys }, 20 * rounds)).map(
+      const [own, other] = (await run({ inFlight, hasKeys }, measuredRounds)).map(
         (ms, at) => ms - before[at]!,
       );
       report(
