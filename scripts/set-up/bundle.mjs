@@ -35,6 +35,22 @@ const ownExports = {
 };
 
 /**
+ * A bundler plugin that escapes the characters beyond ASCII. V8 keeps a module's source in each thread
+ * that loads it, and a single character beyond Latin-1 doubles its size. Rolldown undoes this in quoted strings.
+ */
+const asciiOnly = {
+  name: 'ascii-only',
+  /** @param {string} code */
+  renderChunk(code) {
+    const escaped = code.replace(
+      /[\u0080-\uffff]/g,
+      (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    );
+    return { code: escaped, map: null };
+  },
+};
+
+/**
  * Bundles a program together with its imports from this package.
  * @param {string} root
  * @param {string} program relative to the root
@@ -79,7 +95,7 @@ export async function bundleLibrary(root) {
     // Bundle the protobuf runtime too, because it would load some seventy modules.
     external: (id) => isPackage(id) && !id.startsWith('@bufbuild/protobuf'),
     preserveEntrySignatures: 'strict',
-    plugins: [quickDescriptors, ownExports],
+    plugins: [quickDescriptors, ownExports, asciiOnly],
   });
   const chunks = join(root, 'dist', 'lib');
   rmSync(chunks, { recursive: true, force: true });

@@ -1,7 +1,7 @@
 /** A store whose member runs on a worker thread. The worker always loads from dist. */
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -150,6 +150,15 @@ it('keeps the class, fields, stack and cause of an error that is passed between 
     stack: error.stack,
     cause: { stack: facts.cause.stack },
   });
+});
+
+it('the large modules, whose source each thread keeps, take one byte per character', () => {
+  const folder = join(root, 'dist', 'lib');
+  const wide = readdirSync(folder).filter((name) => {
+    const source = name.endsWith('.js') ? readFileSync(join(folder, name), 'utf8') : '';
+    return source.length > 100_000 && /[\u0100-\uffff]/.test(source);
+  });
+  expect(wide).toEqual([]);
 });
 
 it.each(['esm', 'cjs', 'bundle'])(
