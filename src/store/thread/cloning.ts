@@ -31,20 +31,19 @@ export function pack(value: unknown, parents: unknown[] = []): unknown {
   if (ArrayBuffer.isView(value) || value instanceof Date) return value;
   if (parents.includes(value)) return '[Circular]';
   parents.push(value);
-  const copy = mapValues(value instanceof Error ? fieldsOf(value) : value, (each) =>
-    pack(each, parents),
-  );
+  const copy = shallowCopy(value);
+  replaceValues(copy, (each) => pack(each, parents));
   parents.pop();
   return copy;
 }
 
-/** Restores the errors in a packed value. */
+/** Restores the errors in a packed value. It changes the value, which must be the receiver's own. */
 export function unpack(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (ArrayBuffer.isView(value) || value instanceof Date) return value;
-  const copy = mapValues(value, unpack);
-  if (!has(copy, errorTag)) return copy;
-  const { [errorTag]: isOurs, message, cause, ...fields } = copy as Record<string, unknown>;
+  replaceValues(value, unpack);
+  if (!has(value, errorTag)) return value;
+  const { [errorTag]: isOurs, message, cause, ...fields } = value as Record<string, unknown>;
   const options = cause === undefined ? {} : { cause };
   const { code } = fields;
   const error = isOurs
@@ -58,7 +57,14 @@ function fieldsOf(error: Error): object {
   return { ...error, [errorTag]: error instanceof QuorateError, name, message, stack, cause };
 }
 
-function mapValues(value: object, map: (each: unknown) => unknown): object {
-  if (Array.isArray(value)) return value.map((each) => map(each));
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, map(each)]));
+function shallowCopy(value: object): object {
+  if (Array.isArray(value)) return value.slice();
+  return value instanceof Error ? fieldsOf(value) : { ...value };
+}
+
+function replaceValues(value: object, replace: (each: unknown) => unknown): void {
+  const fields = value as Record<string, unknown>;
+  if (Array.isArray(value))
+    for (let at = 0; at < value.length; at++) value[at] = replace(value[at]);
+  else for (const name of Object.keys(fields)) fields[name] = replace(fields[name]);
 }
