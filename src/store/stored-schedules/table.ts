@@ -78,6 +78,11 @@ export class ScheduleTable {
     return this.#index.part().ranges.range({});
   }
 
+  /** The due time in a key of {@link ScheduleTable.indexRange}. */
+  timeMsOf(indexKey: Uint8Array): number {
+    return dueOf(this.#index.part().ranges.name(indexKey)).timeMs;
+  }
+
   /** Returns whether the schedule existed. */
   update(id: string, options: WriteOptions, edit: Edit): Promise<boolean> {
     return this.records.transaction((txn) => this.#edit(txn, id, edit), options);
@@ -134,7 +139,7 @@ export class ScheduleTable {
     const { key, rangeEnd } = ranges.range({ to: dueKey({ timeMs: nowMs, id: '' }) });
     const request = rangeRequest(key, { end: rangeEnd, limit: 1 });
     const { kvs, count, revision } = await client.range(request, options);
-    const ageMs = kvs[0] === undefined ? 0 : nowMs - dueOf(ranges.name(kvs[0].key)).timeMs;
+    const ageMs = kvs[0] === undefined ? 0 : nowMs - this.timeMsOf(kvs[0].key);
     return { count, ageMs, revision };
   }
 }

@@ -43,7 +43,9 @@ class Waker {
   readonly #context: QueueContext;
   readonly #table: ScheduleTable;
   readonly #signal: AbortSignal;
-  /** Fires when the index has changed since the current scan began. */
+  /** The earliest time that the last scan has left, or that was indexed since it began. */
+  #nextMs = Infinity;
+  /** Ends the current wait. */
   #changed = new CancelController();
 
   constructor(context: QueueContext, table: ScheduleTable, signal: AbortSignal) {
@@ -62,16 +64,25 @@ class Waker {
   async #watchIndex(after: number): Promise<void> {
     const { client } = this.#context.core;
     const changes = changesOf(client, this.#table.indexRange, { signal: this.#signal, after });
-    for await (const { type } of changes) if (type === 'put') this.#changed.fire(undefined);
+    for await (const { type, kv } of changes)
+      if (type === 'put') this.#scanBy(this.#table.timeMsOf(kv.key));
+  }
+
+  #scanBy(timeMs: number): void {
+    if (timeMs >= this.#nextMs) return;
+    this.#nextMs = timeMs;
+    this.#changed.fire(undefined);
   }
 
   async #fireOnTime(): Promise<never> {
     const { client, clock } = this.#context.core;
     for (;;) {
-      this.#changed = new CancelController();
-      const nextMs = await this.#fireAllDue();
-      while (clock.wallMs() < nextMs && !this.#changed.aborted)
-        await client.rest(Math.min(nextMs - clock.wallMs(), recheckMs), this.#changed);
+      this.#nextMs = Infinity;
+      this.#scanBy(await this.#fireAllDue());
+      while (clock.wallMs() < this.#nextMs && !this.#signal.aborted) {
+        this.#changed = new CancelController();
+        await client.rest(Math.min(this.#nextMs - clock.wallMs(), recheckMs), this.#changed);
+      }
     }
   }
 

@@ -25,6 +25,22 @@ function setUp(options: QueueOptions = {}) {
 }
 
 describe('due times', () => {
+  it('are not scanned again for a schedule that is due after the next one', async () => {
+    const t = setUp();
+    const other = t.open().queue.schedules;
+    t.work();
+    await other.put('a', 1, { everyMs: minute });
+    await t.pass(1);
+    const scans = () => t.requests.flat().filter((name) => name === 'range').length;
+    const before = scans();
+    await other.put('b', 1, { everyMs: hour });
+    await t.pass(1);
+    expect(scans()).toBe(before);
+    await other.put('c', 1, { everyMs: 1_000, limit: 1 });
+    await t.pass(minute);
+    expect(t.seen).toEqual([idAt(1_002, 'c'), idAt(minute)]);
+  });
+
   it('follow a cron pattern in its time zone, and give each item its payload and options', async () => {
     const t = setUp();
     const item = { name: 'report', attempts: 2, priority: 3, group: 'g/1', retryMs: 5 };
