@@ -208,6 +208,24 @@ describe('the entry cache', () => {
     expect(sameEntries(kept, [entries[1]!])).toBe(true);
   });
 
+  it('keeps what was read for a borrower while another reader is further ahead', () => {
+    const model = new DiskModel();
+    const one = opened(model, {
+      segmentBytes: 2 ** 21,
+      reserveBytes: 0,
+      readBackBytesMax: 2 ** 21,
+    });
+    const group = one.log.openGroup(0);
+    one.log.append({ group: 0, entries: entriesOf(0, 1, 5, 1, 200_000) });
+    one.log.flush();
+    model.settle(one.disk);
+    group.release(5);
+    expect(group.entries(1, 2, 1, true)).toBeUndefined();
+    model.settle(one.disk);
+    expect(group.entries(4, 5, 1)).toBeUndefined();
+    expect(group.entries(1, 2, 1, true)?.length).toBe(1);
+  });
+
   it('never evicts entries that are not durable, whatever the limit', () => {
     const model = new DiskModel();
     const { log } = opened(model, { ...tight, cacheBytesMax: 0 });

@@ -87,7 +87,7 @@ export class ReadBack {
         from < entries[0]!.index + entries.length,
     );
     if (at === -1) {
-      this.#dropUsed(group, from);
+      this.#dropUsed(group, from, borrows);
       this.#read(group, from, borrows);
       return undefined;
     }
@@ -110,10 +110,12 @@ export class ReadBack {
   }
 
   /** Drops the windows that a sequential reader at `from` has finished with. */
-  #dropUsed(group: GroupLog, from: number): void {
+  #dropUsed(group: GroupLog, from: number, borrows: boolean): void {
     this.#windows = this.#windows.filter(({ group: owner, entries, bytes, isLent, memory }) => {
       const end = entries[0]!.index + entries.length;
-      const isUsed = owner === group && (isLent ? end <= from : end === from);
+      // The borrower can skip ahead. Another reader's position says nothing about its windows.
+      const isPassed = isLent ? borrows && end <= from : end === from;
+      const isUsed = owner === group && isPassed;
       if (isUsed) this.#bytes -= bytes;
       if (isUsed && isLent) this.#spare ??= memory;
       return !isUsed;
