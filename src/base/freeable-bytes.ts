@@ -6,10 +6,6 @@
  * Keep them out of hot code: V8 compiles a function that has read a resizable buffer less well from then on.
  */
 
-export function isFreeable({ buffer }: Uint8Array): boolean {
-  return buffer instanceof ArrayBuffer && buffer.resizable;
-}
-
 /**
  * Uses a freed buffer again, because V8 counts each new one towards its next full collection, even
  * once it is empty. The pool holds as many as were in use at once, and those take no memory.
@@ -31,9 +27,9 @@ export class FreeablePool {
   }
 
   /** No view of the buffer may be read afterwards, because it will show other bytes. */
-  free(bytes: Uint8Array): void {
-    if (!isFreeable(bytes)) return;
-    const buffer = bytes.buffer as ArrayBuffer;
+  free({ buffer }: Uint8Array): void {
+    const isFreeable = buffer instanceof ArrayBuffer && buffer.resizable;
+    if (!isFreeable) return;
     buffer.resize(0);
     this.#freed.push(buffer);
   }

@@ -1,7 +1,6 @@
 /** The `Bucket` that an application implements, and its adapter to the port. */
 
 import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
-import { isFreeable } from '../base/freeable-bytes.ts';
 import type * as port from './bucket.ts';
 
 /** Options of every bucket request. */
@@ -22,8 +21,12 @@ export interface BucketListOptions extends port.BucketListOptions<AbortSignal> {
  */
 export interface Bucket extends port.Bucket<AbortSignal> {}
 
-/** Sorts listings, and passes real signals, which `fetch` and SDKs require. */
-export function adaptBucket(given: Bucket): port.Bucket {
+/**
+ * Sorts listings, and passes real signals, which `fetch` and SDKs require.
+ * @param owned returns bytes that the application may keep, change or transfer. The default copies them,
+ * because the caller sends its own again on a retry, and then reuses their memory.
+ */
+export function adaptBucket(given: Bucket, owned = copyOf): port.Bucket {
   let isOrdered = true;
   const list: port.Bucket['list'] = async (prefix, options) => {
     const keysMax = isOrdered ? options?.keysMax : undefined;
@@ -35,18 +38,16 @@ export function adaptBucket(given: Bucket): port.Bucket {
   };
   return {
     get: async (key, options) => (await send(options, (own) => given.get(key, own))) ?? undefined,
-    put: (key, bytes, options) => send(options, (own) => given.put(key, keepable(bytes), own)),
+    put: (key, bytes, options) => send(options, (own) => given.put(key, owned(bytes), own)),
     swap: async (key, bytes, expected, options) =>
-      (await send(options, (own) => given.swap(key, keepable(bytes), expected, own))) ?? undefined,
+      (await send(options, (own) => given.swap(key, owned(bytes), expected, own))) ?? undefined,
     list,
     delete: (key, options) => send(options, (own) => given.delete(key, own)),
   };
 }
 
-/** An application may keep `bytes.buffer`, but an object of the backup is a view of memory that is freed. */
-function keepable(bytes: Uint8Array): Uint8Array {
-  const fillsBuffer = bytes.length === bytes.buffer.byteLength;
-  return fillsBuffer && !isFreeable(bytes) ? bytes : new Uint8Array(bytes);
+function copyOf(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes);
 }
 
 async function send<Value>(

@@ -61,7 +61,8 @@ export function splitBucket(spec: unknown): { cloned: object; hosted: HostedBuck
 
 /** Runs on the main thread. */
 export function serveBucket(channel: MainChannel, spec: unknown, clock: Clock): void {
-  const bucket = adaptBucket(spec as Bucket);
+  // Each request's bytes arrive as a copy.
+  const bucket = adaptBucket(spec as Bucket, (bytes) => bytes);
   const options = spec as BucketOptions;
   const cloud = cloudOf(options.url);
   const access = cloud && accessSourceOf(cloud, options.client, clock);
