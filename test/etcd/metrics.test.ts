@@ -128,6 +128,8 @@ test("sums up its clients' schedules without naming them", async () => {
   const store = await connectStore({ endpoints: `http://${own.endpoint}`, logger: silentLogger });
   onTestFinished(() => store.close());
   await kv.put(putRequest('quorate/schedule/corrupt', 'null'));
+  const lastDate = { cron: '* * * * *', timeZone: 'Europe/Paris', after: new Date(8.64e15) };
+  await kv.put(putRequest('quorate/schedule/far', JSON.stringify(lastDate)));
   const fail = () => Promise.reject(new Error('no report today'));
   await store.schedule('secret-report', '0 0 1 1 *', fail, { attempts: 1 });
   const names = ['quorate_schedule_last_run_failed', 'quorate_schedule_next_run_timestamp_seconds'];

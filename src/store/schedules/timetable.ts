@@ -140,7 +140,8 @@ export function nextTimeOf(pattern: string, timeZone: string, after: string): st
     const nextMs = timetableOf(pattern, timeZone).next(Date.parse(after));
     return nextMs === undefined ? undefined : new Date(nextMs).toISOString();
   } catch (error) {
-    if (error instanceof QuorateError) return undefined;
+    // Any client can store a time at the end of `Date`'s range.
+    if (error instanceof QuorateError || error instanceof RangeError) return undefined;
     throw error;
   }
 }
