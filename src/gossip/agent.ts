@@ -48,7 +48,7 @@ import { ValuesService } from './values/service.ts';
 import type { SharedMap, SharedValue } from './values/shared.ts';
 
 /** The tag that marks members that share values. */
-export const valuesTag = 'quorate-values';
+const valuesTag = 'quorate-values';
 
 /** The dependencies of an {@link Agent}. */
 export interface AgentOptions {

@@ -62,7 +62,7 @@ export class KeyringWriter {
 }
 
 /** Encodes the keyring file, primary key first. */
-export function encodeKeyring(keys: readonly Uint8Array[]): Uint8Array {
+function encodeKeyring(keys: readonly Uint8Array[]): Uint8Array {
   const texts = keys.map((key) => base64Of(key));
   return new TextEncoder().encode(`${JSON.stringify(texts, undefined, 2)}\n`);
 }

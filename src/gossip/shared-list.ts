@@ -3,6 +3,7 @@
  * one of them must start first, so it opens alone if no other responds. It then retries each
  * address until a member is there, because groups that started apart would never meet otherwise.
  */
+import { hasCode } from '../base/has-code.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import { formatAddress } from './address.ts';
@@ -47,8 +48,8 @@ export async function joinAtStart(
     const isAlone = agent.members.alive().length <= 1;
     if (!isAlone && failures.every(({ kind }) => kind === 'self')) return;
     timer = clock.after(delayMs, () => {
-      retry(delayMs).catch((err: { code?: string }) => {
-        const isStopping = stopped.signal.aborted || err.code === 'gossip-stopped';
+      retry(delayMs).catch((err: unknown) => {
+        const isStopping = stopped.signal.aborted || hasCode(err, 'gossip-stopped');
         if (!isStopping) log.write('error', 'stopped retrying to join', { err });
       });
     });

@@ -78,7 +78,7 @@ type AnyInit<Shape extends StateShape, Commands, Queries, Schemas> = Omit<
 > & { readonly migrate?: (before: never, state: StateOf<Shape>) => void };
 
 /** The default number of commands retained for `changes()`. */
-export const changesKeptMaxDefault = 1000;
+const changesKeptMaxDefault = 1000;
 
 /**
  * A state machine definition, created by {@link machine}. `_Context` lets a function that takes a

@@ -54,7 +54,7 @@ export interface FrontPage {
   close(): void;
 }
 
-export const requestBytesMaxDefault = 1_572_864;
+const requestBytesMaxDefault = 1_572_864;
 /** The allowance for message overhead on top of the request size, as in etcd. */
 const messageOverheadBytes = 512 * 1024;
 

@@ -312,8 +312,10 @@ export class Membership {
       this.#accept(record, message);
       return;
     }
+    const isCurrent = message.incarnation === record.incarnation;
+    const revealsMapping = message.isMapped === true && !record.isMapped;
     if (isGone(record)) this.#notifyGone(record);
-    else if (message.incarnation === record.incarnation && message.isMapped && !record.isMapped) {
+    else if (isCurrent && revealsMapping) {
       // We first heard of it through release 0.7 or older, which passes on only four bytes.
       record.isMapped = true;
       if (record.state === 'alive') {

@@ -215,8 +215,10 @@ export class SerfLayer {
     // Later, that would also drop new events from members whose clocks are behind this peer's.
     if (purpose.ignoreOldEvents && this.#met.size === 0) this.events.ignoreBefore(state.eventTime);
     // The first contact with an older cluster may be through a member that we have already met.
-    const meetsElder = others.some((name) => !this.#met.has(name) && this.#startedEarlier(name));
-    if (meetsElder && (purpose.ignoreOldEvents ?? this.#ignoreOldEvents))
+    const meetsOlderMember = others.some(
+      (name) => !this.#met.has(name) && this.#startedEarlier(name),
+    );
+    if (meetsOlderMember && (purpose.ignoreOldEvents ?? this.#ignoreOldEvents))
       this.events.mergeOnlyFrom(state.eventTime);
     if (purpose.ignoreOldEvents ?? (isReturn && this.#ignoreOldEvents))
       this.events.skip(state.events);

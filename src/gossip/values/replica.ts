@@ -346,7 +346,7 @@ export class ValuesReplica {
           overridden.push(previous);
         continue;
       }
-      const isUnfair = previous !== undefined && this.#wasDatedBefore(previous, entry);
+      const losesToSkew = previous !== undefined && this.#wasDatedBefore(previous, entry);
       const result = this.table.merge(entry);
       if (result === 'full') this.counts.overLimit++;
       if (result !== 'applied') continue;
@@ -354,7 +354,7 @@ export class ValuesReplica {
         previous === undefined || compareEntries(previous, entry) < 0,
         'a merged entry must be newer than the entry it replaces',
       );
-      if (isUnfair) overridden.push(previous);
+      if (losesToSkew) overridden.push(previous);
       if (entries.length <= newsMax) this.#broadcasts.add(entry);
       this.#options.onChange(entry, previous);
     }

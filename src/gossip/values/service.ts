@@ -130,23 +130,28 @@ export class ValuesService {
     this.#scheduleReap(replica);
     const write = (key: EntryKey, value: Uint8Array | undefined): void => {
       replica.write(key, value);
-      if (!this.#closed && replica.standing !== 'leaving') return;
-      // After the first ones, warn only when the count doubles, to avoid flooding the log.
-      if (++this.#lateWrites > loggedKeysMax && !Number.isInteger(Math.log2(this.#lateWrites)))
-        return;
-      const message =
-        'a shared value was written after leave() or close(), so other members may never get it';
-      this.#warnAbout(message, [key], { count: this.#lateWrites });
+      const isLate = this.#closed || replica.standing === 'leaving';
+      if (isLate) this.#warnAboutLateWrite(key);
     };
     return new SharedValues({ table: replica.table, write }, this.#options.valueBytesMax);
   }
 
-  #warnAbout(message: string, entries: readonly EntryKey[], facts: object = {}): void {
+  /** After the first ones, it warns only when the count doubles, to avoid flooding the log. */
+  #warnAboutLateWrite(key: EntryKey): void {
+    const count = ++this.#lateWrites;
+    const hasDoubled = Number.isInteger(Math.log2(count));
+    if (count > loggedKeysMax && !hasDoubled) return;
+    const message =
+      'a shared value was written after leave() or close(), so other members may never get it';
+    this.#warnAbout(message, [key], { count });
+  }
+
+  #warnAbout(message: string, entries: readonly EntryKey[], fields: object = {}): void {
     const keys = entries.slice(0, loggedKeysMax).map(({ collection, key }) => {
       const name = collection.slice('m:'.length);
       return key === '' ? name : `${name}/${key}`;
     });
-    this.#options.warn(message, { count: entries.length, keys, ...facts });
+    this.#options.warn(message, { count: entries.length, keys, ...fields });
   }
 
   /** Gossips recent entries at every interval until none remain. */

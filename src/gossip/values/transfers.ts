@@ -67,16 +67,17 @@ export class Transfers {
     let missing: readonly string[] = [];
     let compared = new Set<string>();
     let last: string | undefined;
-    let releasedPeer: string | undefined;
+    let olderPeer: string | undefined;
     for (;;) {
       signal?.throwIfAborted();
       if (this.#closed) throw new QuorateError('gossip-stopped', 'the agent is closed');
       const present = new Set(peers());
       // A member that went may have handed its entries to one that we have already asked.
-      if (missing.some((name) => !present.has(name) && !compared.has(name))) compared = new Set();
+      const hasOneGone = missing.some((name) => !present.has(name) && !compared.has(name));
+      if (hasOneGone) compared = new Set();
       missing = [...present].filter((name) => !compared.has(name));
       if (clock.monotonicMs() >= endMs && missing.length > 0)
-        return this.#giveUp(missing, releasedPeer);
+        return this.#timedOut(missing, olderPeer);
       if (missing.length === 0 && !isJoining()) break;
       const peer = this.#mostResponsive(missing, misses);
       if (peer === undefined) {
@@ -94,7 +95,7 @@ export class Transfers {
       }
       compared.add(peer);
       last = peer;
-      if (comparison.report === undefined) releasedPeer = peer;
+      if (comparison.report === undefined) olderPeer = peer;
     }
     // A lone member has learned nothing that others could rely on.
     if (last !== undefined) this.#replica.markSynced();
@@ -146,11 +147,11 @@ export class Transfers {
   }
 
   /** Release 0.7 can ignore a member that returned, so one response from it must do, as it did. */
-  #giveUp(missing: readonly string[], releasedPeer: string | undefined): string {
+  #timedOut(missing: readonly string[], olderPeer: string | undefined): string {
     const message = `could not pull shared values from ${missing.length} live members, such as "${missing[0]}", within ${pullMsMax} ms. Check that UDP and TCP reach them`;
-    if (releasedPeer === undefined) throw new QuorateError('timeout', message);
+    if (olderPeer === undefined) throw new QuorateError('timeout', message);
     this.#options.warn(message, {});
-    return releasedPeer;
+    return olderPeer;
   }
 
   /** Picks at random among the peers that have missed the fewest responses. */

@@ -143,10 +143,7 @@ export class NodeDisk implements Disk {
   space(answer: Answer<Space>): void {
     const look = async (at: string): Promise<Space> => {
       const { freeBytes, totalBytes } = spaceOf(await fs.promises.statfs(at));
-      return {
-        freeBytes,
-        totalBytes,
-      };
+      return { freeBytes, totalBytes };
     };
     settle(answer, this.#run('', 'reading metadata of', look));
   }

@@ -163,8 +163,8 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
       ended: () => {
         this.#take();
         // The end of the body ends a keep-alive's request stream, but a watch keeps streaming.
-        if (!this.over && !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive'))
-          this.#handler?.ended();
+        const endsRequests = !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive');
+        if (endsRequests && !this.over) this.#handler?.ended();
       },
       messageBuffered: (bytes) => {
         if (!this.over) this.#body.reserve(bytes);

@@ -191,7 +191,7 @@ export const flagTable = {
 /** A flag's name, without dashes. */
 export type FlagName = keyof typeof flagTable;
 
-export function isFlagName(name: string): name is FlagName {
+function isFlagName(name: string): name is FlagName {
   return Object.hasOwn(flagTable, name);
 }
 

@@ -37,7 +37,7 @@ import { WireError } from './wire-error.ts';
 /** The maximum size of a received member name. */
 export const nameBytesMax = 512;
 /** The protocol's fixed limit on a member's metadata. */
-export const metaBytesMax = 512;
+const metaBytesMax = 512;
 const errorBytesMax = 4_096;
 const noBytes: Uint8Array = new Uint8Array(0);
 
