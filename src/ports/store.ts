@@ -55,6 +55,8 @@ export interface StoreWrite {
 export interface LongBatch extends Iterable<StoreWrite> {
   /** An upper bound on the number of changes. */
   readonly size?: number;
+  /** An upper bound on those that are not appended, and so may each change another page. */
+  readonly scatteredCount?: number | undefined;
   /** Packs the changes, in short steps. The result is valid until the write has completed. */
   pack?(): Iterator<void, PackedWrites, void>;
 }

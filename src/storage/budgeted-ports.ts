@@ -4,12 +4,11 @@ import type { Answer, Done } from '../ports/callbacks.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 import { mapped, overlaid } from '../ports/overlaid.ts';
 import type { Ports } from '../ports/ports.ts';
-import type { OrderedStore, StoreSize } from '../ports/store.ts';
+import type { OrderedStore } from '../ports/store.ts';
+import { budgetedStore } from './budgeted-store.ts';
 import { DiskBudget } from './disk-budget.ts';
 
 const blockBytes = 4_096;
-/** A store's growth is known only afterwards. Changes take up to twice their size in its pages. */
-const pagesPerChange = 2;
 
 export function withDiskBudget<Given extends Ports>(ports: Given, bytesMax = Infinity): Given {
   if (bytesMax === Infinity) return ports;
@@ -79,54 +78,4 @@ function budgetedFile(file: DiskFile, sizeBytes: number, budget: DiskBudget): Di
     size: (answer) => file.size(answer),
     close: (done) => file.close(done),
   };
-}
-
-function budgetedStore(store: OrderedStore, path: string, budget: DiskBudget): OrderedStore {
-  let known = { fileBytes: 0, usedBytes: 0 };
-  const sizeOf = (): StoreSize => {
-    try {
-      known = store.size();
-    } catch {
-      // The store is closed or its disk has failed, which its next write reports.
-    }
-    return known;
-  };
-  let paidBytes = sizeOf().fileBytes;
-  const changing = (changedBytes: number, done: Done, write: (done: Done) => void): void => {
-    const { fileBytes, usedBytes } = sizeOf();
-    const bytes = Math.max(0, pagesPerChange * changedBytes - (fileBytes - usedBytes));
-    budget.spend({ path, bytes }, done, (ended) =>
-      write((error) => {
-        if (error !== null) return budget.measure(() => ended(error, 0));
-        const before = paidBytes;
-        paidBytes = sizeOf().fileBytes;
-        ended(null, Math.max(0, paidBytes - before));
-      }),
-    );
-  };
-  return overlaid(store, {
-    // Bound once, because reads are a hot path.
-    get: store.get.bind(store),
-    range: store.range.bind(store),
-    write: (batch, done) => {
-      const bytes = batch.reduce(
-        (sum, { key, value }) => sum + (value ? key.length + value.length : 0),
-        0,
-      );
-      changing(bytes, done, (ended) => store.write(batch, ended));
-    },
-    ...(store.writeLong && {
-      writeLong: (batch, done, mayPause, sizeBytes = 0) =>
-        changing(sizeBytes, done, (ended) => store.writeLong!(batch, ended, mayPause)),
-    }),
-    ...(store.shrink && {
-      shrink: (done) =>
-        budget.spend({ path, bytes: sizeOf().usedBytes }, done, (ended) =>
-          store.shrink!((error) => {
-            if (error === null) paidBytes = sizeOf().fileBytes;
-            budget.measure(() => ended(error, 0));
-          }),
-        ),
-    }),
-  });
 }

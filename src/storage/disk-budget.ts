@@ -13,6 +13,15 @@ const heldBackBytes = 64 * 2 ** 10;
 const measureEveryMs = { growing: 1_000, idle: 10_000, slowest: 60_000 };
 /** A directory with many foreign files is measured for at most this share of the time. */
 const measuringShare = 1 / 100;
+/** What the log needs to accept writes again after a full disk: a small ballast file, and new segments. */
+const recovery = { bytesMax: 16 * 2 ** 20, share: 1 / 8 };
+
+interface Spending {
+  readonly path: string;
+  readonly bytes: number;
+  /** What must stay free afterwards. */
+  readonly spareBytes?: number;
+}
 
 export class DiskBudget {
   readonly #disk: Pick<Disk, 'space' | 'size'>;
@@ -40,6 +49,16 @@ export class DiskBudget {
     return Math.max(0, limitBytes - heldBackBytes - usedBytes);
   }
 
+  /** What writes may still spend. */
+  get freeBytes(): number {
+    return this.#bytesBelow(this.#ceilingBytes ?? this.#bytesMax);
+  }
+
+  /** What a write should leave if it can wait. A store's file keeps the space that it has taken. */
+  get recoveryBytes(): number {
+    return Math.min(recovery.bytesMax, Math.floor(recovery.share * this.#bytesMax));
+  }
+
   space(answer: Answer<Space>): void {
     const report = (): void =>
       this.#disk.space((space) => {
@@ -61,11 +80,11 @@ export class DiskBudget {
    * @param write reports its result, and the actual growth if that differs
    */
   spend(
-    { path, bytes }: { readonly path: string; readonly bytes: number },
+    { path, bytes, spareBytes = 0 }: Spending,
     done: Done,
     write: (ended: (error: QuorateError | null, grownBytes?: number) => void) => void,
   ): void {
-    const freeBytes = this.#bytesBelow(this.#ceilingBytes ?? this.#bytesMax);
+    const freeBytes = Math.max(0, this.freeBytes - spareBytes);
     if (bytes > freeBytes) {
       const text = `writing ${path} needs ${bytes} bytes, but \`diskBytesMax\` of ${this.#bytesMax} leaves ${freeBytes}`;
       this.#clock.after(0, () => done(new QuorateError('disk-full', text, { details: { path } })));

@@ -13,6 +13,7 @@ const packedAtOnce = { entries: 1_000, bytes: 2 ** 19 };
 /** The writes of one flush. */
 export class LayerBatch implements LongBatch {
   readonly size: number;
+  readonly scatteredCount: number;
   readonly #layers: readonly LayerView[];
   readonly #packedTables: Run[] = [];
 
@@ -20,6 +21,8 @@ export class LayerBatch implements LongBatch {
   constructor(layers: readonly LayerView[]) {
     this.#layers = layers;
     this.size = layers.reduce((sum, { size }) => sum + size, 0);
+    const tables = layers.filter((layer) => !(layer instanceof Run));
+    this.scatteredCount = tables.reduce((sum, { size }) => sum + size, 0);
   }
 
   /** Yields the merged layers in key order. */
@@ -55,6 +58,12 @@ export class LayerBatch implements LongBatch {
     }
     return run;
   }
+}
+
+/** The same changes without `pack`, which makes a store write them in slices. */
+export function unpacked(batch: LongBatch): LongBatch {
+  const { scatteredCount } = batch;
+  return { scatteredCount, [Symbol.iterator]: () => batch[Symbol.iterator]() };
 }
 
 function borrowingCursor(layer: LayerView): TableCursor<Layered> {

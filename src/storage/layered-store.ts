@@ -26,7 +26,7 @@ import {
 } from '../ports/store.ts';
 import { packedBytesMax } from './byte-blocks.ts';
 import type { DecodedLayer } from './decoded-layer.ts';
-import { joined, LayerBatch } from './layer-writes.ts';
+import { joined, LayerBatch, unpacked } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
 import { OpenLayers } from './open-layers.ts';
@@ -414,8 +414,7 @@ export class LayeredStore implements StoreView {
       this.#frozenBytes < this.#limits.fullBytes &&
       this.pressure() === 'little';
     const isHuge = this.#frozenBytes > 2 * this.#limits.fullBytes;
-    const unpacked = { [Symbol.iterator]: () => batch[Symbol.iterator]() };
-    const offered = isHuge || lacksSpace ? unpacked : batch;
+    const offered = isHuge || lacksSpace ? unpacked(batch) : batch;
     this.#store.writeLong(offered, done, mayPause, this.#frozenBytes);
   }
 

@@ -1,0 +1,136 @@
+/**
+ * Counts a store's file against the budget. Its growth is known only afterwards, so it is estimated: a write
+ * adds pages for its data, and copies each page that it changes. Later writes reuse the originals, unless a
+ * snapshot holds them.
+ */
+import type { Done } from '../ports/callbacks.ts';
+import { overlaid } from '../ports/overlaid.ts';
+import type { OrderedStore, StoreSize, StoreSnapshot } from '../ports/store.ts';
+import type { DiskBudget } from './disk-budget.ts';
+import { unpacked } from './layer-writes.ts';
+
+const pageBytes = 4_096;
+/** Changes take up to twice their size in the store's pages. */
+const pagesPerChange = 2;
+/** The pages that this many of the latest transactions have freed cannot be reused yet. */
+const recentTransactions = 2;
+/** Slices share transactions of this many changes, so they would save a smaller batch nothing. */
+const slicedCountMin = 2_000;
+
+interface Changes {
+  readonly bytes: number;
+  /** How many may each change another page. */
+  readonly scatteredCount: number;
+}
+
+export function budgetedStore(store: OrderedStore, path: string, budget: DiskBudget): OrderedStore {
+  let known = { fileBytes: 0, usedBytes: 0 };
+  const sizeOf = (): StoreSize => {
+    try {
+      known = store.size();
+    } catch {
+      // The store is closed or its disk has failed, which its next write reports.
+    }
+    return known;
+  };
+  let paidBytes = sizeOf().fileBytes;
+  /** For each open snapshot, what is left of the pages that were unused before it. It holds all others. */
+  const snapshots = new Set<{ reusableBytes: number }>();
+  /**
+   * Whether a write was rejected only because of a snapshot. Its retry is admitted afterwards, although it
+   * has grown, and so has the log: only that write lets the log shrink.
+   */
+  let isPostponed = false;
+
+  const snapshot = (): StoreSnapshot => {
+    const opened = store.snapshot();
+    const left = { reusableBytes: unusedBytes(sizeOf()) };
+    snapshots.add(left);
+    const close = (): void => {
+      snapshots.delete(left);
+      opened.close();
+    };
+    return overlaid(opened, { close });
+  };
+
+  /**
+   * Only a write that can wait for a snapshot's end must fit in the worst case. Rejecting another for
+   * that could last forever, because deletions need a write too.
+   */
+  const needs = (changes: Changes, size: StoreSize): { bytes: number; spareBytes?: number } => {
+    const usualBytes = Math.max(0, pagesPerChange * changes.bytes - unusedBytes(size));
+    if (snapshots.size === 0)
+      return { bytes: isPostponed ? Math.min(usualBytes, budget.freeBytes) : usualBytes };
+    const lefts = Array.from(snapshots, ({ reusableBytes }) => reusableBytes);
+    const bytes = writtenBytesMax(changes, size) - Math.min(unusedBytes(size), ...lefts);
+    if (bytes <= 0) return { bytes: 0 };
+    const { freeBytes, recoveryBytes } = budget;
+    isPostponed ||= usualBytes <= freeBytes && bytes + recoveryBytes > freeBytes;
+    return { bytes, spareBytes: recoveryBytes };
+  };
+
+  const changing = (
+    changes: Changes,
+    done: Done,
+    write: (done: Done, fitsAtOnce: boolean) => void,
+  ): void => {
+    const size = sizeOf();
+    const writtenBytes = writtenBytesMax(changes, size);
+    const reusableBytes = Math.max(0, unusedBytes(size) - recentTransactions * writtenBytes);
+    const fitsAtOnce = writtenBytes - reusableBytes <= budget.freeBytes;
+    budget.spend({ path, ...needs(changes, size) }, done, (ended) => {
+      for (const left of snapshots)
+        left.reusableBytes = Math.max(0, left.reusableBytes - writtenBytes);
+      const written: Done = (error) => {
+        if (error !== null) return budget.measure(() => ended(error, 0));
+        if (changes.bytes > 0) isPostponed = false;
+        const before = paidBytes;
+        paidBytes = sizeOf().fileBytes;
+        ended(null, Math.max(0, paidBytes - before));
+      };
+      write(written, fitsAtOnce);
+    });
+  };
+
+  return overlaid(store, {
+    // Bound once, because reads are a hot path.
+    get: store.get.bind(store),
+    range: store.range.bind(store),
+    snapshot,
+    write: (batch, done) => {
+      const bytes = batch.reduce(
+        (sum, { key, value }) => sum + (value ? key.length + value.length : 0),
+        0,
+      );
+      changing({ bytes, scatteredCount: batch.length }, done, (ended) => store.write(batch, ended));
+    },
+    ...(store.writeLong && {
+      writeLong: (batch, done, mayPause, bytes = 0) => {
+        const scatteredCount = batch.scatteredCount ?? Number.POSITIVE_INFINITY;
+        changing({ bytes, scatteredCount }, done, (ended, fitsAtOnce) => {
+          // Each slice reuses the pages that earlier ones have freed.
+          const slicesHelp = scatteredCount > slicedCountMin && snapshots.size === 0;
+          store.writeLong!(slicesHelp && !fitsAtOnce ? unpacked(batch) : batch, ended, mayPause);
+        });
+      },
+    }),
+    ...(store.shrink && {
+      shrink: (done) =>
+        budget.spend({ path, bytes: sizeOf().usedBytes }, done, (ended) =>
+          store.shrink!((error) => {
+            if (error === null) paidBytes = sizeOf().fileBytes;
+            budget.measure(() => ended(error, 0));
+          }),
+        ),
+    }),
+  });
+}
+
+function unusedBytes({ fileBytes, usedBytes }: StoreSize): number {
+  return fileBytes - usedBytes;
+}
+
+/** The new pages and the copies. No page is copied twice. */
+function writtenBytesMax({ bytes, scatteredCount }: Changes, { usedBytes }: StoreSize): number {
+  return pagesPerChange * bytes + Math.min(scatteredCount * pageBytes, usedBytes);
+}
