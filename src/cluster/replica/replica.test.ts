@@ -350,7 +350,7 @@ cases<[Start, warnings: number]>(
   'an interrupted start of %s',
   {
     'a member, before the record is read': [{ marker: {}, fault: hang }, 1],
-    'a new store, before the record is read': [{ marker: { claimsAfter: 0 }, fault: hang }, 0],
+    'a new store, before the record is read': [{ marker: { claimsAfter: 0 }, fault: hang }, 1],
     'a member without a record': [{ marker: {}, fault: stalls }, 1],
     'a new store without a record': [{ marker: { claimsAfter: 0 }, fault: stalls }, 0],
     'a member of the running cluster': [{ marker: {}, record: {}, isOwn: true, fault: stalls }, 1],

@@ -36,7 +36,9 @@ export function mayHoldVote(
   { hasRead, record }: { readonly hasRead: boolean; readonly record: ClusterRecord | undefined },
 ): boolean {
   if (identity === undefined) return false;
-  return hasRead && record ? isRunning(record, identity.clusterId) : marker.claimsAfter !== 0;
+  // Even a new store may be running: the record confirms a claim before the marker does.
+  if (!hasRead) return true;
+  return record ? isRunning(record, identity.clusterId) : marker.claimsAfter !== 0;
 }
 
 export interface StartView {

@@ -108,6 +108,17 @@ test.each([0, 1, 5])(
   },
 );
 
+test('a replica that crashed right after it started the cluster warns that its directory is needed, before it has read the record', async () => {
+  const cluster = new ClusterWorld();
+  const first = cluster.start();
+  await cluster.until(() => cluster.record?.state === 'running');
+  cluster.kill(first, 'lost');
+  const again = cluster.start({}, first);
+  await cluster.pass(0);
+  await cluster.run(cluster.stop(again));
+  expect(warnings(cluster)).toEqual([keepDirectory]);
+});
+
 test('a replica that is stopped before it learns whether it has started the cluster warns that its directory is needed', async () => {
   const cluster = new ClusterWorld();
   const first = cluster.start();
