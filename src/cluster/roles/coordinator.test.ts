@@ -302,6 +302,26 @@ test('is the last once the others have had time to learn of their removal', asyn
   }
 });
 
+test('a new sole voter keeps a leaving member that is stalled, and may hold the application of a client', async (rig) => {
+  const fake = new FakeMember(rig, 2).assign([1], { store: 's' });
+  fake.reports[2] = { leaving: 'yes' };
+  const { steps } = await coordinating(rig, fake, { sole: 1 });
+  await steps();
+  let resume = (): void => {};
+  const report = new Promise<object>((resolve) => {
+    resume = () => resolve(fake.reportOf(2));
+  });
+  fake.respond.mockReturnValueOnce(report);
+  await steps(1);
+  await rig.pass(1.5 * applyEveryMs + 1);
+  await steps();
+  expect(fake.proposals).toEqual([]);
+  resume();
+  await steps();
+  expect(fake.proposals).toMatchObject([{ type: 'remove-standby', id: 2 }]);
+  rig.expectLog('info: removed a member that does not vote');
+});
+
 test('without a bucket, the last member may stop with its vote', async (rig) => {
   const fake = new FakeMember(rig).assign([1]);
   fake.reports[1] = { leaving: 'yes' };

@@ -63,6 +63,8 @@ export interface CoordinatorHost {
 
 /** A new coordinator usually has a report from every live member within this time. */
 const firstRoundMs = 250;
+/** Every running client replica announces itself within this time. */
+const announceMs = 1.5 * applyEveryMs;
 const retryMs = 250;
 /** A member that needs longer to catch up is copying data, and is not worth frequent polls. */
 const quickJoinMs = 1_000;
@@ -162,7 +164,12 @@ export class Coordinator {
     const leadsMs = member.nowMs() - this.#sinceMs;
     // A new coordinator knows the client replicas only once they have had time to announce
     // themselves again. It skips that wait if the cluster has only ever had one member.
-    const knowsClients = nextMemberId === 2 || leadsMs > 1.5 * applyEveryMs;
+    const isOnlyMemberEver = nextMemberId === 2;
+    const knowsClients = isOnlyMemberEver || leadsMs > announceMs;
+    // Members forward the announcements, so one that is stalled may still hold some.
+    const hasForwarded = ({ state, requestedMs }: Watched) =>
+      state === 'silent' || requestedMs > this.#sinceMs + announceMs;
+    const hasHeardAll = isOnlyMemberEver || (knowsClients && members.every(hasForwarded));
     return {
       self: member.id,
       roles,
@@ -174,7 +181,7 @@ export class Coordinator {
       holdsSessions: keeper?.records.latest?.sessionHoldMs !== undefined,
       isUpgraded: member.has('upgraded-record'),
       isFirstRound: leadsMs < firstRoundMs,
-      candidates: this.#applicants.hasCandidate ? 'some' : knowsClients ? 'none' : 'unknown',
+      candidates: this.#applicants.hasCandidate ? 'some' : hasHeardAll ? 'none' : 'unknown',
       candidateKeyIds: knowsClients ? this.#applicants.keyIds : undefined,
       limits: settings,
     };
