@@ -15,8 +15,6 @@ import { soakDurationMs } from './duration.ts';
 
 /** The second term is the shared cache's `bytesMax`. */
 const anonymousMibMax = 160 + 4;
-/** The deployment guide's setting for a small memory budget. */
-const env = { NODE_OPTIONS: '--max-semi-space-size=4' };
 const requestEveryMs = 100;
 const replaceEveryMs = Math.min(180_000, soakDurationMs / 4);
 const userCount = 200;
@@ -60,7 +58,7 @@ class Deployment {
   async start(): Promise<Replica> {
     const name = `replica${this.all.length + 1}`;
     const args = [join(this.#folder, name), join(this.#folder, 'bucket')];
-    const program = new Program(name, script, args, 'listening on ', { env });
+    const program = new Program(name, script, args, 'listening on ');
     const replica = { program, url: '', peakMib: 0 };
     this.all.push(replica);
     await program.ready();
