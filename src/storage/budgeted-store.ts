@@ -24,106 +24,126 @@ interface Changes {
 }
 
 export function budgetedStore(store: OrderedStore, path: string, budget: DiskBudget): OrderedStore {
-  let known = { fileBytes: 0, usedBytes: 0 };
-  const sizeOf = (): StoreSize => {
-    try {
-      known = store.size();
-    } catch {
-      // The store is closed or its disk has failed, which its next write reports.
-    }
-    return known;
-  };
-  let paidBytes = sizeOf().fileBytes;
-  /** For each open snapshot, what is left of the pages that were unused before it. It holds all others. */
-  const snapshots = new Set<{ reusableBytes: number }>();
-  /**
-   * Whether a write was rejected only because of a snapshot. Its retry is admitted afterwards, although it
-   * has grown, and so has the log: only that write lets the log shrink.
-   */
-  let isPostponed = false;
-
-  const snapshot = (): StoreSnapshot => {
-    const opened = store.snapshot();
-    const left = { reusableBytes: unusedBytes(sizeOf()) };
-    snapshots.add(left);
-    const close = (): void => {
-      snapshots.delete(left);
-      opened.close();
-    };
-    return overlaid(opened, { close });
-  };
-
-  /**
-   * Only a write that can wait for a snapshot's end must fit in the worst case. Rejecting another for
-   * that could last forever, because deletions need a write too.
-   */
-  const needs = (changes: Changes, size: StoreSize): { bytes: number; spareBytes?: number } => {
-    const usualBytes = Math.max(0, pagesPerChange * changes.bytes - unusedBytes(size));
-    if (snapshots.size === 0)
-      return { bytes: isPostponed ? Math.min(usualBytes, budget.freeBytes) : usualBytes };
-    const lefts = Array.from(snapshots, ({ reusableBytes }) => reusableBytes);
-    const bytes = writtenBytesMax(changes, size) - Math.min(unusedBytes(size), ...lefts);
-    if (bytes <= 0) return { bytes: 0 };
-    const { freeBytes, recoveryBytes } = budget;
-    isPostponed ||= usualBytes <= freeBytes && bytes + recoveryBytes > freeBytes;
-    return { bytes, spareBytes: recoveryBytes };
-  };
-
-  const changing = (
-    changes: Changes,
-    done: Done,
-    write: (done: Done, fitsAtOnce: boolean) => void,
-  ): void => {
-    const size = sizeOf();
-    const writtenBytes = writtenBytesMax(changes, size);
-    const reusableBytes = Math.max(0, unusedBytes(size) - recentTransactions * writtenBytes);
-    const fitsAtOnce = writtenBytes - reusableBytes <= budget.freeBytes;
-    budget.spend({ path, ...needs(changes, size) }, done, (ended) => {
-      for (const left of snapshots)
-        left.reusableBytes = Math.max(0, left.reusableBytes - writtenBytes);
-      const written: Done = (error) => {
-        if (error !== null) return budget.measure(() => ended(error, 0));
-        if (changes.bytes > 0) isPostponed = false;
-        const before = paidBytes;
-        paidBytes = sizeOf().fileBytes;
-        ended(null, Math.max(0, paidBytes - before));
-      };
-      write(written, fitsAtOnce);
-    });
-  };
-
+  const file = new BudgetedFile(store, path, budget);
   return overlaid(store, {
     // Bound once, because reads are a hot path.
     get: store.get.bind(store),
     range: store.range.bind(store),
-    snapshot,
+    snapshot: () => file.snapshot(),
     write: (batch, done) => {
       const bytes = batch.reduce(
         (sum, { key, value }) => sum + (value ? key.length + value.length : 0),
         0,
       );
-      changing({ bytes, scatteredCount: batch.length }, done, (ended) => store.write(batch, ended));
+      const changes = { bytes, scatteredCount: batch.length };
+      file.change(changes, done, (ended) => store.write(batch, ended));
     },
     ...(store.writeLong && {
       writeLong: (batch, done, mayPause, bytes = 0) => {
         const scatteredCount = batch.scatteredCount ?? Number.POSITIVE_INFINITY;
-        changing({ bytes, scatteredCount }, done, (ended, fitsAtOnce) => {
+        file.change({ bytes, scatteredCount }, done, (ended, fitsAtOnce) => {
           // Each slice reuses the pages that earlier ones have freed.
-          const slicesHelp = scatteredCount > slicedCountMin && snapshots.size === 0;
+          const slicesHelp = scatteredCount > slicedCountMin && !file.hasSnapshots;
           store.writeLong!(slicesHelp && !fitsAtOnce ? unpacked(batch) : batch, ended, mayPause);
         });
       },
     }),
-    ...(store.shrink && {
-      shrink: (done) =>
-        budget.spend({ path, bytes: sizeOf().usedBytes }, done, (ended) =>
-          store.shrink!((error) => {
-            if (error === null) paidBytes = sizeOf().fileBytes;
-            budget.measure(() => ended(error, 0));
-          }),
-        ),
-    }),
+    ...(store.shrink && { shrink: (done) => file.shrink(done) }),
   });
+}
+
+class BudgetedFile {
+  readonly #store: OrderedStore;
+  readonly #path: string;
+  readonly #budget: DiskBudget;
+  /** For each open snapshot, what is left of the pages that were unused before it. It holds all others. */
+  readonly #snapshots = new Set<{ reusableBytes: number }>();
+  #lastSize: StoreSize = { fileBytes: 0, usedBytes: 0 };
+  #paidBytes: number;
+  /**
+   * Whether a write was rejected only because of a snapshot. Its retry is admitted afterwards, although it
+   * has grown, and so has the log: only that write lets the log shrink.
+   */
+  #isPostponed = false;
+
+  constructor(store: OrderedStore, path: string, budget: DiskBudget) {
+    this.#store = store;
+    this.#path = path;
+    this.#budget = budget;
+    this.#paidBytes = this.#size().fileBytes;
+  }
+
+  get hasSnapshots(): boolean {
+    return this.#snapshots.size > 0;
+  }
+
+  snapshot(): StoreSnapshot {
+    const opened = this.#store.snapshot();
+    const left = { reusableBytes: unusedBytes(this.#size()) };
+    this.#snapshots.add(left);
+    const close = (): void => {
+      this.#snapshots.delete(left);
+      opened.close();
+    };
+    return overlaid(opened, { close });
+  }
+
+  change(changes: Changes, done: Done, write: (done: Done, fitsAtOnce: boolean) => void): void {
+    const budget = this.#budget;
+    const size = this.#size();
+    const writtenBytes = writtenBytesMax(changes, size);
+    const reusableBytes = Math.max(0, unusedBytes(size) - recentTransactions * writtenBytes);
+    const fitsAtOnce = writtenBytes - reusableBytes <= budget.freeBytes;
+    budget.spend({ path: this.#path, ...this.#needs(changes, size) }, done, (ended) => {
+      for (const left of this.#snapshots)
+        left.reusableBytes = Math.max(0, left.reusableBytes - writtenBytes);
+      const written: Done = (error) => {
+        if (error !== null) return budget.measure(() => ended(error, 0));
+        if (changes.bytes > 0) this.#isPostponed = false;
+        const before = this.#paidBytes;
+        this.#paidBytes = this.#size().fileBytes;
+        ended(null, Math.max(0, this.#paidBytes - before));
+      };
+      write(written, fitsAtOnce);
+    });
+  }
+
+  shrink(done: Done): void {
+    const budget = this.#budget;
+    budget.spend({ path: this.#path, bytes: this.#size().usedBytes }, done, (ended) =>
+      this.#store.shrink!((error) => {
+        if (error === null) this.#paidBytes = this.#size().fileBytes;
+        budget.measure(() => ended(error, 0));
+      }),
+    );
+  }
+
+  /**
+   * Only a write that can wait for a snapshot's end must fit in the worst case. Rejecting another for
+   * that could last forever, because deletions need a write too.
+   */
+  #needs(changes: Changes, size: StoreSize): { bytes: number; spareBytes?: number } {
+    const { freeBytes, recoveryBytes } = this.#budget;
+    const usualBytes = Math.max(0, pagesPerChange * changes.bytes - unusedBytes(size));
+    if (!this.hasSnapshots)
+      return { bytes: this.#isPostponed ? Math.min(usualBytes, freeBytes) : usualBytes };
+    const lefts = Array.from(this.#snapshots, ({ reusableBytes }) => reusableBytes);
+    const bytes = writtenBytesMax(changes, size) - Math.min(unusedBytes(size), ...lefts);
+    if (bytes <= 0) return { bytes: 0 };
+    const fitsUsually = usualBytes <= freeBytes;
+    const fitsNow = bytes + recoveryBytes <= freeBytes;
+    this.#isPostponed ||= fitsUsually && !fitsNow;
+    return { bytes, spareBytes: recoveryBytes };
+  }
+
+  #size(): StoreSize {
+    try {
+      this.#lastSize = this.#store.size();
+    } catch {
+      // The store is closed or its disk has failed, which its next write reports.
+    }
+    return this.#lastSize;
+  }
 }
 
 function unusedBytes({ fileBytes, usedBytes }: StoreSize): number {
