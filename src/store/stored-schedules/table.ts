@@ -125,9 +125,9 @@ export class ScheduleTable {
     return pageOf(this.records, range, options);
   }
 
-  /** The first entries of the index, or those after one. */
-  async upcoming(limit: number, after: Due | undefined, options: CallOptions): Promise<Due[]> {
-    const range = { prefix: '', after: after && dueKey(after), limit };
+  /** The entries of the index after one. An empty id precedes all entries of its time. */
+  async upcoming(limit: number, after: Due, options: CallOptions): Promise<Due[]> {
+    const range = { prefix: '', after: dueKey(after), limit };
     return (await pageOf(this.#index, range, options)).map(({ key }) => dueOf(key));
   }
 

@@ -44,7 +44,9 @@ class Waker {
   readonly #table: ScheduleTable;
   readonly #signal: AbortSignal;
   /** The earliest time that the last scan has left, or that was indexed since it began. */
-  #nextMs = Infinity;
+  #nextMs = 0;
+  /** The earliest time that the last scan could not fire. A `put()` may repair it without moving it. */
+  #invalidMs = Infinity;
   /** Ends the current wait. */
   #changed = new CancelController();
 
@@ -77,8 +79,10 @@ class Waker {
   async #fireOnTime(): Promise<never> {
     const { client, clock } = this.#context.core;
     for (;;) {
-      this.#nextMs = Infinity;
-      this.#scanBy(await this.#fireAllDue());
+      // Earlier times have only tombstones, which a scan would have to pass.
+      const fromMs = Math.min(this.#nextMs, this.#invalidMs);
+      this.#nextMs = this.#invalidMs = Infinity;
+      this.#scanBy(await this.#fireAllDue(fromMs));
       while (clock.wallMs() < this.#nextMs && !this.#signal.aborted) {
         this.#changed = new CancelController();
         await client.rest(Math.min(this.#nextMs - clock.wallMs(), recheckMs), this.#changed);
@@ -87,10 +91,10 @@ class Waker {
   }
 
   /** Scans the index once, so that an entry that stays blocks no other. Returns the next due time. */
-  async #fireAllDue(): Promise<number> {
+  async #fireAllDue(fromMs: number): Promise<number> {
     const { clock } = this.#context.core;
-    for (let after: Due | undefined; ; ) {
-      const limit = after === undefined ? firstPageSize : firedAtOnce;
+    let after: Due = { timeMs: fromMs, id: '' };
+    for (let limit = firstPageSize; ; limit = firedAtOnce) {
       const entries = await this.#table.upcoming(limit, after, { signal: this.#signal });
       const nowMs = clock.wallMs();
       const due = entries.filter(({ timeMs }) => timeMs <= nowMs);
@@ -98,13 +102,14 @@ class Waker {
         due.map((each) => this.#fire(each).catch((error) => this.#skipInvalid(each, error))),
       );
       if (due.length < limit) return entries[due.length]?.timeMs ?? Infinity;
-      after = due.at(-1);
+      after = due.at(-1)!;
     }
   }
 
   /** Such as one with a time zone that this process's Node lacks. It stays overdue. */
-  #skipInvalid({ id }: Due, error: unknown): void {
+  #skipInvalid({ id, timeMs }: Due, error: unknown): void {
     if (!hasCode(error, 'invalid-input') && !hasCode(error, 'invalid-config')) throw error;
+    this.#invalidMs = Math.min(this.#invalidMs, timeMs);
     const { core, name } = this.#context;
     core.client.report({ action: 'read a stored schedule', fields: { queue: name, id } }, error);
   }

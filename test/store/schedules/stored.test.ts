@@ -1,7 +1,9 @@
 /** `queue.schedules`, on virtual time that starts at midnight. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { rangeRequest } from '../../../src/mvcc/make-request.ts';
 import { toBytes } from '../../../src/primitives/byte-string.ts';
 import { putKey } from '../../../src/primitives/keys.ts';
+import { ScheduleTable } from '../../../src/store/stored-schedules/table.ts';
 import { json, PermanentError, type QueueOptions, text } from '../../../src/store.ts';
 import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
@@ -39,6 +41,18 @@ describe('due times', () => {
     await other.put('c', 1, { everyMs: 1_000, limit: 1 });
     await t.pass(minute);
     expect(t.seen).toEqual([idAt(1_002, 'c'), idAt(minute)]);
+  });
+
+  it('are scanned from the next one, past the tombstones of those before', async () => {
+    const t = setUp();
+    const upcoming = vi.spyOn(ScheduleTable.prototype, 'upcoming');
+    onTestFinished(() => upcoming.mockRestore());
+    await t.schedules.put('a', 1, { everyMs: 1_000 });
+    t.work();
+    await t.pass(3_000);
+    expect(t.seen).toEqual(idsAt(1, 2, 3));
+    const starts = upcoming.mock.calls.map(([, after]) => after.timeMs);
+    expect(starts).toEqual([0, midnight + 1_000, midnight + 2_000, midnight + 3_000]);
   });
 
   it('follow a cron pattern in its time zone, and give each item its payload and options', async () => {
@@ -248,6 +262,7 @@ describe('put()', () => {
     const every = { everyMs: 1_000 };
     await rejects(t.schedules.put('a', 'x'.repeat(4_095), every), 'value-too-large', '4097');
     await rejects(t.schedules.put('é'.repeat(451), 1, every), 'invalid-name', '900');
+    await rejects(t.schedules.put('', 1, every), 'invalid-name', 'empty');
     await rejects(() => t.remote.schedules, 'invalid-config', 'schedules: true');
     const { queue } = rig('optimistic', { schedules: true });
     await rejects(queue.schedules.put('a', 1, every), 'native-store-required', 'schedules');
@@ -395,5 +410,21 @@ describe('the workers', () => {
     expect(t.seen).toEqual(idsAt(1, 2));
     expect(t.logged()).toMatchObject([{ queue: 'q', err: { code: 'invalid-input' } }]);
     expect(await t.store.metrics()).toContain('quorate_queue_schedules_overdue{queue="q"} 40');
+  });
+
+  it('push an overdue schedule once it is readable again', async () => {
+    const t = setUp();
+    const key = 'quorate/stored-schedule/q/id/b';
+    const put = (value: Uint8Array) => t.store.core.executor.run(putKey, [key, 0], {}, [value]);
+    await t.schedules.put('b', 1, { everyMs: 1_000, limit: 1 });
+    const intact = await t.store.core.client.range(rangeRequest(toBytes(key), {}));
+    await put(toBytes('garbage'));
+    await t.schedules.put('a', 1, { everyMs: 1_000 });
+    t.work();
+    await t.pass(2_000);
+    await put(intact.kvs[0]!.value);
+    await t.pass(1_000);
+    expect(t.seen).toContain(idAt(3_000, 'b'));
+    expect(t.logged()).toMatchObject([{ id: 'b' }]);
   });
 });
