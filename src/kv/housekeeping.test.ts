@@ -138,6 +138,28 @@ test.each([
   expect(housekeeping.hasSpace).toBe(hasSpace);
 });
 
+test.each([
+  [0, false],
+  [4, true],
+])('if the volume holds %i MiB for the flush already, hasSpace is %s', async (held, hasSpace) => {
+  const { housekeeping, machine, volume, pass } = keeping();
+  Object.assign(volume, { freeBytes: 15 * 2 ** 20, flushingBytes: held * 2 ** 20 });
+  Object.assign(machine, { unflushedBytes: 6 * 2 ** 20 });
+  await pass(250);
+  expect(housekeeping.hasSpace).toBe(hasSpace);
+});
+
+test('a flush that ends during a measurement is counted once', async () => {
+  const answers: ((space: Space) => void)[] = [];
+  const disk = { space: (answer: (space: Space) => void) => void answers.push(answer) };
+  const { housekeeping, machine, volume, pass } = keeping({ disk });
+  Object.assign(machine, { unflushedBytes: 6 * 2 ** 20 });
+  await pass(250);
+  Object.assign(machine, { unflushedBytes: 0 });
+  answers[0]!({ ...volume, freeBytes: 15 * 2 ** 20 });
+  expect(housekeeping.hasSpace).toBe(true);
+});
+
 test('a burst between two polls raises the alarm before the disk is full', async () => {
   const { housekeeping, volume, alarms, pass, write } = keeping();
   await pass(250);

@@ -288,11 +288,13 @@ export class Housekeeping {
     const { usedBytes, fileBytes } = this.#machine.model.size();
     this.#usedBytes = usedBytes;
     this.#wasOverQuota = usedBytes > this.#quotaBytes * (this.#wasOverQuota ? 1 - FREE_AGAIN : 1);
-    this.#volume.measurementStarted(this.#machine.unflushedBytes);
+    this.#volume.measurementStarted();
     this.#disk.space((space) => {
+      // Read only now, or a flush that has ended meanwhile would count twice.
+      const { unflushedBytes } = this.#machine;
       if (space instanceof QuorateError)
         this.#logger.debug({ err: space }, 'could not determine the free disk space');
-      else this.#volume.update(space, fileBytes - usedBytes);
+      else this.#volume.update(space, { unusedBytes: fileBytes - usedBytes, unflushedBytes });
       done?.();
     });
   }

@@ -26,6 +26,12 @@ const FLUSH = { factor: 2, bytesMax: 16 * MIB };
 
 type Log = Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve' | 'writtenBytes'>;
 
+interface StoreUse {
+  /** The free pages inside the store's file. */
+  readonly unusedBytes: number;
+  readonly unflushedBytes: number;
+}
+
 /** A volume with less free space is full. */
 export function freeBytesMin({ totalBytes }: Pick<Space, 'totalBytes'>): number {
   return Math.min(FREE_BYTES_MIN, totalBytes * FREE_FRACTION_MIN);
@@ -66,20 +72,20 @@ export class VolumeSpace {
     return this.#log.writtenBytes - this.#writtenAtMeasurement >= this.#unmeasuredBytesMax;
   }
 
-  measurementStarted(unflushedBytes: number): void {
-    this.flushBytes = Math.min(FLUSH.factor * unflushedBytes, FLUSH.bytesMax);
+  measurementStarted(): void {
     this.#writtenAtMeasurement = this.#log.writtenBytes;
   }
 
-  /** @param unusedBytes free pages inside the store's file */
-  update({ freeBytes, totalBytes }: Space, unusedBytes: number): void {
+  update({ freeBytes, totalBytes, flushingBytes = 0 }: Space, store: StoreUse): void {
+    const neededBytes = Math.min(FLUSH.factor * store.unflushedBytes, FLUSH.bytesMax);
+    this.flushBytes = Math.max(0, neededBytes - flushingBytes);
     this.freeBytes = freeBytes;
     this.totalBytes = totalBytes;
     this.#bytesMin = freeBytesMin({ totalBytes });
     this.#unmeasuredBytesMax = Math.max(MIB, freeBytes * UNMEASURED_FRACTION_MAX);
     // Count only half of the free pages: they may be fragmented, and copy-on-write always needs
     // some.
-    this.#reusableBytes = Math.max(0, unusedBytes - this.#bytesMin) / 2;
+    this.#reusableBytes = Math.max(0, store.unusedBytes - this.#bytesMin) / 2;
     this.#log.savesSpace = freeBytes < (this.#log.savesSpace ? SAVE_UNTIL_BYTES : SAVE_BELOW_BYTES);
   }
 

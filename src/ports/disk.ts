@@ -52,6 +52,8 @@ export interface Space {
   /** Bytes that this process may still allocate. */
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** What a disk budget holds for flushes in progress. `freeBytes` excludes it. */
+  readonly flushingBytes?: number;
 }
 
 /** One directory tree. All its files and directories are readable by their owner only. */

@@ -7,6 +7,7 @@ import { act, ask, untilReal } from '../../test/ports/harness.ts';
 import { NodeStores } from '../platform/files/node-stores.ts';
 import { RecordWriter } from '../platform/lmdb/record-writer.ts';
 import type { Answer } from '../ports/callbacks.ts';
+import type { Disk, Space } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { withDiskBudget } from './budgeted-ports.ts';
@@ -24,13 +25,18 @@ async function filled(freeBytes: number) {
   const root = fs.mkdtempSync(join(os.tmpdir(), 'quorate-budget-'));
   const fileBytes = () => fs.statSync(join(root, 'kv', 'data.mdb')).size;
   let store: LayeredStore;
+  let disk: Disk;
   const open = async (bytesMax: number) => {
     const ports = {
       clock: { monotonicMs: () => 0, after: (_ms: number, run: () => void) => setImmediate(run) },
-      disk: { size: (answer: Answer<number>) => answer(fileBytes()) },
+      disk: {
+        size: (answer: Answer<number>) => answer(fileBytes()),
+        space: (answer: Answer<Space>) => answer({ freeBytes: 2 ** 40, totalBytes: 2 ** 40 }),
+      },
       stores: new NodeStores(root),
     };
-    const { stores } = withDiskBudget(ports as unknown as Ports, bytesMax);
+    const { stores, disk: budgeted } = withDiskBudget(ports as unknown as Ports, bytesMax);
+    disk = budgeted;
     store = new LayeredStore(await ask<OrderedStore>(world, (then) => stores.open('kv', then)));
   };
   const close = () => act(world, (done) => store.close(done));
@@ -57,7 +63,8 @@ async function filled(freeBytes: number) {
   await close();
   const bytesMax = fileBytes() + freeBytes;
   await open(bytesMax);
-  return { store: store!, write, leftBytes: () => bytesMax - fileBytes() };
+  const space = () => new Promise<Space>((resolve) => disk.space(resolve as Answer<Space>));
+  return { store: store!, write, space, leftBytes: () => bytesMax - fileBytes() };
 }
 
 test('flushes beside a snapshot leave room for the log, and resume when it closes', async () => {
@@ -94,4 +101,12 @@ test.each([
   const writePacked = vi.spyOn(RecordWriter.prototype, 'writePacked');
   expect(await write(5)).toBeUndefined();
   expect(writePacked).toHaveBeenCalledTimes(packedWrites);
+});
+
+test('the volume reports the space that it holds for a flush', async () => {
+  const { write, space } = await filled(64 * MIB);
+  const flushing = write(2);
+  expect((await space()).flushingBytes).toBeGreaterThan(4 * MIB);
+  expect(await flushing).toBeUndefined();
+  expect((await space()).flushingBytes).toBe(0);
 });

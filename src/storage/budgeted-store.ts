@@ -94,7 +94,8 @@ class BudgetedFile {
     const writtenBytes = writtenBytesMax(changes, size);
     const reusableBytes = Math.max(0, unusedBytes(size) - recentTransactions * writtenBytes);
     const fitsAtOnce = writtenBytes - reusableBytes <= budget.freeBytes;
-    budget.spend({ path: this.#path, ...this.#needs(changes, size) }, done, (ended) => {
+    const spending = { path: this.#path, isFlush: true, ...this.#needs(changes, size) };
+    budget.spend(spending, done, (ended) => {
       for (const left of this.#snapshots)
         left.reusableBytes = Math.max(0, left.reusableBytes - writtenBytes);
       const written: Done = (error) => {

@@ -34,3 +34,29 @@ test.each([
   });
   expect(Math.round(space!.freeBytes / MIB)).toBe(freeMib);
 });
+
+test.each([
+  ['a flush', true, 1_024, 16],
+  ['a flush on a volume with less room than the budget', true, 40, 2],
+  ['another write', false, 1_024, 0],
+])('reports how much of the free space it holds for %s', (_, isFlush, volumeMib, heldMib) => {
+  const budget = new DiskBudget(
+    {
+      clock: { monotonicMs: () => 0 } as Clock,
+      disk: {
+        space: (answer) => answer({ freeBytes: volumeMib * MIB, totalBytes: 2 ** 40 }),
+        size: (answer) => answer(10 * MIB),
+      },
+    },
+    64 * MIB,
+  );
+  const held: number[] = [];
+  const note = (): void =>
+    budget.space((space) => held.push(Math.round((space as Space).flushingBytes! / MIB)));
+  note();
+  budget.spend({ path: 'kv', bytes: 16 * MIB, isFlush }, note, (ended) => {
+    note();
+    ended(null);
+  });
+  expect(held).toEqual([0, heldMib, 0]);
+});

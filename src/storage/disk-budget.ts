@@ -21,6 +21,7 @@ interface Spending {
   readonly bytes: number;
   /** What must stay free afterwards. */
   readonly spareBytes?: number;
+  readonly isFlush?: boolean;
 }
 
 export class DiskBudget {
@@ -32,6 +33,8 @@ export class DiskBudget {
   #ceilingBytes: number | undefined;
   #grownBytes = 0;
   #pendingBytes = 0;
+  /** The part of `#pendingBytes` that is held for flushes. */
+  #flushingBytes = 0;
   /** The callers that wait for the next measurement. Undefined unless one is in progress. */
   #waiting: Done[] | undefined;
 
@@ -63,9 +66,13 @@ export class DiskBudget {
     const report = (): void =>
       this.#disk.space((space) => {
         if (space instanceof QuorateError) return answer(space);
+        const freeBelow = (limitBytes: number): number =>
+          Math.min(space.freeBytes, this.#bytesBelow(limitBytes));
+        const freeBytes = freeBelow(this.#bytesMax);
         answer({
-          freeBytes: Math.min(space.freeBytes, this.#bytesBelow(this.#bytesMax)),
+          freeBytes,
           totalBytes: Math.min(space.totalBytes, this.#bytesMax),
+          flushingBytes: freeBelow(this.#bytesMax + this.#flushingBytes) - freeBytes,
         });
       });
     const { atMs, tookMs } = this.#measured;
@@ -80,7 +87,7 @@ export class DiskBudget {
    * @param write reports its result, and the actual growth if that differs
    */
   spend(
-    { path, bytes, spareBytes = 0 }: Spending,
+    { path, bytes, spareBytes = 0, isFlush = false }: Spending,
     done: Done,
     write: (ended: (error: QuorateError | null, grownBytes?: number) => void) => void,
   ): void {
@@ -91,8 +98,10 @@ export class DiskBudget {
       return;
     }
     this.#pendingBytes += bytes;
+    if (isFlush) this.#flushingBytes += bytes;
     write((error, grownBytes = bytes) => {
       this.#pendingBytes -= bytes;
+      if (isFlush) this.#flushingBytes -= bytes;
       this.#grownBytes += grownBytes;
       done(error);
     });
