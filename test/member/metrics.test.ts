@@ -65,6 +65,17 @@ test('metrics cover groups, peers, the log and requests', async () => {
   expect(leads.sort()).toEqual([0, 0, 1]);
 });
 
+test('a removed member has no metrics, so no alert reports it as unreachable', async () => {
+  cluster = await testCluster({ options: steady() });
+  const [first, , third] = cluster.members;
+  const peerSeries = async () =>
+    [...valuesOf(await first!.metrics()).keys()].filter((name) => name.includes('peer_connected'));
+  expect(await peerSeries()).toHaveLength(2);
+  await first!.removeMember(third!.id);
+  await until('its series to end', async () => (await peerSeries()).length === 1);
+  expect(await peerSeries()).toEqual(['quorate_peer_connected{peer="b"}']);
+});
+
 test('a slow request logs a warning with its kind and outcome', async () => {
   warnings.length = 0;
   cluster = await testCluster({ members: 1, options: { logger, slowRequestMs: 0 } });

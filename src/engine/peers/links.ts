@@ -62,6 +62,7 @@ export class Links {
   readonly #peerLinks = new PeerLinks();
   readonly #reach = new Map<MemberId, Reach>();
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
+  #peers: readonly MemberId[] = [];
   #effects: PeerEffect[] = [];
   #nextLink: LinkId;
   #closing = false;
@@ -92,23 +93,22 @@ export class Links {
     return this.#reach.get(peer);
   }
 
-  get peers(): Iterable<MemberId> {
-    return this.#records.keys();
+  /** The other members. Removed ones stay in the records for good, only to be rejected. */
+  get peers(): readonly MemberId[] {
+    return this.#peers;
   }
 
-  /** Removed members stay in the records for good, so they do not count. */
   get areAllUp(): boolean {
-    for (const [peer, { removed }] of this.#records) {
-      const isExpected = !removed && peer !== this.self.member;
-      if (isExpected && this.of(peer) === undefined) return false;
-    }
-    return true;
+    return this.peers.every((peer) => this.of(peer) !== undefined);
   }
 
   /** Updates the membership, and closes links to members that are no longer in it. */
   setPeers(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const before = this.#records;
     this.#records = records;
+    this.#peers = [...records]
+      .filter(([peer, { removed }]) => !removed && peer !== this.self.member)
+      .map(([peer]) => peer);
     this.handshake.setPeers(records);
     for (const link of this.#links.values()) {
       if (link.state === 'closed' || link.peer === 0 || link.byAddress) continue;
@@ -120,6 +120,8 @@ export class Links {
       const known = before.get(peer);
       const hasMoved = record?.address !== known?.address || record?.hint !== known?.hint;
       if (record === undefined) this.#reach.delete(peer);
+      // The error's stack trace keeps the closed link and its buffers in memory.
+      else if (record.removed) reach.lastError = undefined;
       else if (hasMoved) reach.hopeful(this.nowMs);
     }
   }

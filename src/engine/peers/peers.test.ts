@@ -89,6 +89,15 @@ describe('connecting', () => {
     expect(a.peers.isUp(2)).toBe(true);
     expect(a.peers.status()[0]?.lastError?.code).toBe('connection-lost');
   });
+
+  test('a removed member has no status, and its last error is dropped', () => {
+    const { network, a } = pair();
+    a.peers.setPeers(recordsOf([1, 2], { 2: { removed: true } }));
+    network.run(1000);
+    expect(a.peers.status()).toEqual([]);
+    a.peers.setPeers(recordsOf([1, 2]));
+    expect(a.peers.status()).toMatchObject([{ peer: 2, connected: false, lastError: undefined }]);
+  });
 });
 
 describe('when two peers dial each other at the same time', () => {

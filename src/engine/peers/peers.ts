@@ -228,13 +228,12 @@ export class Peers implements LinkOwner {
 
   /** The members to which there is a link. */
   connected(): readonly MemberId[] {
-    return [...this.#links.peers].filter((peer) => this.#links.of(peer) !== undefined);
+    return this.#links.peers.filter((peer) => this.#links.of(peer) !== undefined);
   }
 
   /** The connection status of each peer. */
   status(): readonly PeerStatus[] {
-    const { member } = this.#links.self;
-    return [...this.#links.peers].filter((peer) => peer !== member).map((peer) => this.#of(peer));
+    return this.#links.peers.map((peer) => this.#of(peer));
   }
 
   #of(peer: MemberId): PeerStatus {
