@@ -20,9 +20,8 @@ export class LayerBatch implements LongBatch {
   /** @param layers newest first */
   constructor(layers: readonly LayerView[]) {
     this.#layers = layers;
-    this.size = layers.reduce((sum, { size }) => sum + size, 0);
-    const tables = layers.filter((layer) => !(layer instanceof Run));
-    this.scatteredCount = tables.reduce((sum, { size }) => sum + size, 0);
+    this.size = sizeOf(layers);
+    this.scatteredCount = sizeOf(layers.filter((layer) => !(layer instanceof Run)));
   }
 
   /** Yields the merged layers in key order. */
@@ -71,10 +70,25 @@ function borrowingCursor(layer: LayerView): TableCursor<Layered> {
 }
 
 /**
- * Merges adjacent layers, except those of very large commands, so that layers do not accumulate
- * while the disk is full.
+ * Puts new layers on those of a failed flush, and merges them, so that layers do not accumulate while
+ * the disk is full. A much larger layer stays as it is, or every retry would copy the whole backlog.
  */
-export function joined(layers: readonly LayerView[]): readonly LayerView[] {
+export function stacked(
+  newer: readonly LayerView[],
+  older: readonly LayerView[],
+): readonly LayerView[] {
+  let size = sizeOf(newer);
+  let taken = 0;
+  while (taken < older.length && older[taken]!.size <= 2 * size) size += older[taken++]!.size;
+  return [...joined([...newer, ...older.slice(0, taken)]), ...older.slice(taken)];
+}
+
+function sizeOf(layers: readonly LayerView[]): number {
+  return layers.reduce((sum, { size }) => sum + size, 0);
+}
+
+/** Merges adjacent layers, except those of very large commands. */
+function joined(layers: readonly LayerView[]): readonly LayerView[] {
   const staged = layers.findIndex((layer) => layer instanceof WriteTable);
   if (staged === -1) return together(layers);
   const below = joined(layers.slice(staged + 1));

@@ -6,6 +6,7 @@ import { World } from '../sim/world.ts';
 import { LayeredStore } from './layered-store.ts';
 import { Run } from './run.ts';
 import { StagedLayer } from './staged-layer.ts';
+import { TableSnapshot, WriteTable } from './write-table.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array | undefined): string | undefined =>
@@ -187,6 +188,36 @@ test('flushes that keep failing on a full disk lose nothing, and leave no more l
   place.flush(2);
   place.crash();
   expect(place.all().split(' ')).toEqual(['a=19', ...Array(20).fill(expect.stringMatching(/^r/))]);
+});
+
+test('retries of a failed flush do not copy a large backlog again', () => {
+  const place = new Place(10);
+  const failToFlush = (): void => {
+    place.layer.commit();
+    place.node.volume.failNext({ operation: 'write', code: 'disk-full' });
+    expect(() => place.flush(1)).toThrow('simulated');
+  };
+  for (let at = 0; at < 2_000; at++) place.put(`k${at}`, 'old');
+  failToFlush();
+  const set = vi.spyOn(WriteTable.prototype, 'set');
+  for (let at = 0; at < 100; at++) {
+    place.put(`k${at}`, 'first');
+    place.put(`k${at >> 1}`, 'new');
+    failToFlush();
+  }
+  expect(set.mock.calls.length).toBeLessThan(2_000);
+  set.mockRestore();
+  const get = vi.spyOn(TableSnapshot.prototype, 'get');
+  expect(place.layer.get(bytes('none'))).toBeUndefined();
+  expect(get.mock.calls.length).toBeLessThan(10);
+  get.mockRestore();
+
+  const valueAt = (at: number) => (at < 50 ? 'new' : at < 100 ? 'first' : 'old');
+  const expected = Array.from({ length: 2_000 }, (_, at) => `k${at}=${valueAt(at)}`).sort();
+  expect(place.all().split(' ').sort()).toEqual(expected);
+  place.flush(1);
+  place.crash();
+  expect(place.all().split(' ').sort()).toEqual(expected);
 });
 
 test('after one failed disk sync, every later flush fails', () => {

@@ -26,7 +26,7 @@ import {
 } from '../ports/store.ts';
 import { packedBytesMax } from './byte-blocks.ts';
 import type { DecodedLayer } from './decoded-layer.ts';
-import { joined, LayerBatch, unpacked } from './layer-writes.ts';
+import { LayerBatch, stacked, unpacked } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
 import { OpenLayers } from './open-layers.ts';
@@ -421,8 +421,7 @@ export class LayeredStore implements StoreView {
   /** Layers of a flush that failed with `disk-full` are still frozen, and join this batch. */
   #freeze(): void {
     this.#settle();
-    const layers = [...this.#below, ...this.#frozen];
-    this.#frozen = this.#frozen.length === 0 ? layers : joined(layers);
+    this.#frozen = this.#frozen.length === 0 ? this.#below : stacked(this.#below, this.#frozen);
     this.#frozenBytes += this.#belowBytes;
     this.#below = [];
     this.#belowBytes = 0;
