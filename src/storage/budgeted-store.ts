@@ -99,11 +99,13 @@ class BudgetedFile {
       for (const left of this.#snapshots)
         left.reusableBytes = Math.max(0, left.reusableBytes - writtenBytes);
       const written: Done = (error) => {
-        if (error !== null) return budget.measure(() => ended(error, 0));
-        if (changes.bytes > 0) this.#isPostponed = false;
         const before = this.#paidBytes;
         this.#paidBytes = this.#size().fileBytes;
-        ended(null, Math.max(0, this.#paidBytes - before));
+        const grownBytes = Math.max(0, this.#paidBytes - before);
+        // A write in slices can fail after the file has grown.
+        if (error !== null) return budget.measure(() => ended(error, grownBytes));
+        if (changes.bytes > 0) this.#isPostponed = false;
+        ended(null, grownBytes);
       };
       write(written, fitsAtOnce);
     });

@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest';
+import { QuorateError } from '../base/errors.ts';
+import type { Done } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Space } from '../ports/disk.ts';
+import type { OrderedStore } from '../ports/store.ts';
+import { budgetedStore } from './budgeted-store.ts';
 import { DiskBudget } from './disk-budget.ts';
 
 const MIB = 2 ** 20;
@@ -59,4 +63,32 @@ test.each([
     ended(null);
   });
   expect(held).toEqual([0, heldMib, 0]);
+});
+
+test("counts the growth of a store's file during a write that fails", () => {
+  let fileBytes = 20 * MIB;
+  const budget = new DiskBudget(
+    {
+      clock: { monotonicMs: () => 0 } as Clock,
+      disk: {
+        space: (answer) => answer({ freeBytes: 2 ** 40, totalBytes: 2 ** 40 }),
+        size: (answer) => answer(fileBytes),
+      },
+    },
+    64 * MIB,
+  );
+  const ignore = (): void => {};
+  budget.measure(ignore);
+  const failing = {
+    get: ignore,
+    range: ignore,
+    size: () => ({ fileBytes, usedBytes: fileBytes }),
+    write(_batch: unknown, done: Done) {
+      fileBytes += 12 * MIB;
+      done(new QuorateError('disk-full', 'simulated'));
+    },
+  };
+  const store = budgetedStore(failing as unknown as OrderedStore, 'kv', budget);
+  store.write([{ key: new Uint8Array(1), value: new Uint8Array(8 * MIB) }], ignore);
+  expect(Math.round(budget.freeBytes / MIB)).toBe(32);
 });
