@@ -251,7 +251,7 @@ export class Housekeeping {
   /** Whether enough space is free to clear the alarm. */
   get #hasSpaceAgain(): boolean {
     const margin = this.#isEmbedded && !this.#wasOverQuota ? 0 : FREE_AGAIN;
-    return this.#usedBytes <= this.#quotaBytes * (1 - margin) && this.#volume.hasRecovered;
+    return this.#usedBytes <= this.#quotaBytes * (1 - margin) && this.#volume.mayClearAlarm;
   }
 
   /** Raises the NOSPACE alarm without waiting for it. */

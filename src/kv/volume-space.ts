@@ -113,9 +113,14 @@ export class VolumeSpace {
     return this.#availableBytes() - this.flushBytes - pendingBytes >= this.#bytesMin;
   }
 
-  /** Whether there is enough space to clear the alarm. */
+  /** Whether enough space is free that nothing more must be deleted. */
   get hasRecovered(): boolean {
     return this.#availableBytes() >= 2 * this.#bytesMin;
+  }
+
+  /** While a flush waits for space, the next write would raise the alarm again. */
+  get mayClearAlarm(): boolean {
+    return this.hasRecovered && this.hasRoomAfter(0);
   }
 
   /** Free pages in the store do not help once the log has run out of space. */

@@ -93,7 +93,7 @@ export class Links {
     return this.#reach.get(peer);
   }
 
-  /** The other members. Removed ones stay in the records for good, only to be rejected. */
+  /** The other members. Removed ones stay in the records permanently, only to be rejected. */
   get peers(): readonly MemberId[] {
     return this.#peers;
   }
