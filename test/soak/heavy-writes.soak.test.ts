@@ -17,6 +17,8 @@ const commandsPerRound = 300_000;
 
 class Replica {
   kills = 0;
+  /** LMDB prints some faults of its free list, and then goes on. */
+  stderr = '';
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-heavy-writes-'));
   readonly #commits: string;
   #child!: ChildProcess;
@@ -29,9 +31,13 @@ class Replica {
 
   async start(): Promise<void> {
     const script = new URL('./heavy-writes-replica.mjs', import.meta.url);
-    this.#child = fork(script, [this.#directory, this.#commits], { execArgv: [] });
+    this.#child = fork(script, [this.#directory, this.#commits], { execArgv: [], silent: true });
+    this.#child.stderr!.on('data', (text) => {
+      this.stderr += text;
+    });
     this.#exit = once(this.#child, 'exit').then(([code, signal]) => {
-      if (signal !== 'SIGKILL') throw new Error(`a replica ended with ${signal ?? code}`);
+      if (signal !== 'SIGKILL')
+        throw new Error(`a replica ended with ${signal ?? code}: ${this.stderr}`);
     });
     await this.#reply();
   }
@@ -76,6 +82,7 @@ test('heavy writes beside long readers and kills end with equal hashes and no LM
     const states = await Promise.all(replicas.map((each) => each.applyUpTo(index, killAfterMs())));
     expect(states[0]).toEqual(states[1]);
     expect(states[0]).toHaveProperty('hash');
+    expect(replicas.map(({ stderr }) => stderr)).toEqual(['', '']);
   }
   for (const replica of replicas) {
     await replica.kill();

@@ -61,6 +61,9 @@ export function openDatabase(
     safeRestore: true,
     maxReaders: readersMax,
     maxDbs: 1,
+    // Load the free list in each transaction. A retained one is saved only in part, and `lmdb` misses
+    // the change if a large value is freed by the transaction that wrote it (kriszyp/lmdb-js#321).
+    maxFreeSpaceToRetain: 0,
     ...options,
   };
   const settings = { ...shared, encoder: valueCode, keyEncoder: keyCode, compression };
