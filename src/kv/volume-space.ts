@@ -118,7 +118,7 @@ export class VolumeSpace {
     return this.#availableBytes() >= 2 * this.#bytesMin;
   }
 
-  /** While a flush waits for space, the next write would raise the alarm again. */
+  /** Whether the next write would not raise the alarm again, as it does while a flush waits for space. */
   get mayClearAlarm(): boolean {
     return this.hasRecovered && this.hasRoomAfter(0);
   }

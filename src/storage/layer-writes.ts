@@ -9,6 +9,8 @@ import { TableSnapshot, WriteTable } from './write-table.ts';
 
 /** One step of packing ends at either limit. It takes under a millisecond. */
 const packedAtOnce = { entries: 1_000, bytes: 2 ** 19 };
+/** A layer is merged with newer ones only if it has at most this many times their entries. */
+const mergedSizeRatioMax = 2;
 
 /** The writes of one flush. */
 export class LayerBatch implements LongBatch {
@@ -73,14 +75,15 @@ function borrowingCursor(layer: LayerView): TableCursor<Layered> {
  * Puts new layers on those of a failed flush, and merges them, so that layers do not accumulate while
  * the disk is full. A much larger layer stays as it is, or every retry would copy the whole backlog.
  */
-export function stacked(
-  newer: readonly LayerView[],
-  older: readonly LayerView[],
-): readonly LayerView[] {
-  let size = sizeOf(newer);
-  let taken = 0;
-  while (taken < older.length && older[taken]!.size <= 2 * size) size += older[taken++]!.size;
-  return [...joined([...newer, ...older.slice(0, taken)]), ...older.slice(taken)];
+export function stacked({
+  newer,
+  older,
+}: Record<'newer' | 'older', readonly LayerView[]>): readonly LayerView[] {
+  const merged = [...newer];
+  const kept = [...older];
+  while (kept.length > 0 && kept[0]!.size <= mergedSizeRatioMax * sizeOf(merged))
+    merged.push(kept.shift()!);
+  return [...joined(merged), ...kept];
 }
 
 function sizeOf(layers: readonly LayerView[]): number {

@@ -421,7 +421,8 @@ export class LayeredStore implements StoreView {
   /** Layers of a flush that failed with `disk-full` are still frozen, and join this batch. */
   #freeze(): void {
     this.#settle();
-    this.#frozen = this.#frozen.length === 0 ? this.#below : stacked(this.#below, this.#frozen);
+    const [newer, older] = [this.#below, this.#frozen];
+    this.#frozen = older.length === 0 ? newer : stacked({ newer, older });
     this.#frozenBytes += this.#belowBytes;
     this.#below = [];
     this.#belowBytes = 0;
