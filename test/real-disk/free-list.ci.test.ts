@@ -1,4 +1,4 @@
-/** LMDB reports an incomplete free list only on the process's standard error. */
+/** See "Large values" in src/storage/README.md. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,6 +12,7 @@ const script = fileURLToPath(new URL('./short-lived-values.mjs', import.meta.url
 test('the free list is saved whole if a transaction deletes large values that it wrote', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-free-list-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
+  // LMDB reports this fault only on the process's standard error.
   const { stderr } = await promisify(execFile)(process.execPath, [script, directory]);
   expect(stderr).toBe('');
 });

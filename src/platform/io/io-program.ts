@@ -45,6 +45,7 @@ export function ioProgram(load: NodeJS.Require): Perform {
   const { scratch }: IoSetup = threads.workerData;
   const databases = new Map<number, RootDatabase<Uint8Array, Uint8Array>>();
   let addressOf: (bytes: Uint8Array) => number;
+  let abort: unknown;
   let bytes = scratch;
 
   const appended = { append: true };
@@ -77,6 +78,7 @@ export function ioProgram(load: NodeJS.Require): Perform {
         throw new Error(`${file} was replaced while it was open`);
       const lmdb = load(library);
       addressOf = lmdb.nativeAddon.getBufferAddress;
+      abort = lmdb.ABORT;
       const encoder = { encode: (value: Uint8Array) => value };
       databases.set(id, lmdb.open({ ...settings, encoder, keyEncoding: 'binary' }));
     },
@@ -90,6 +92,8 @@ export function ioProgram(load: NodeJS.Require): Perform {
         start: 0,
         end: 0,
       });
+      // An abort drops even an empty free list. See "Large values" in storage/README.md.
+      database.transactionSync(() => abort);
       database.transactionSync(() => {
         for (let at = 0; at < length; at = value.end) {
           const kind = head.getUint8(at);

@@ -1,4 +1,5 @@
 /** How transactions reach an LMDB file: through libuv's pool, or through a thread of the store's own. */
+import { latin1 } from '../../base/latin1.ts';
 import { type PackedWrites, packedRecords } from '../../ports/packed-writes.ts';
 import type { StoreWrite } from '../../ports/store.ts';
 import { commitThreads } from '../io/system.ts';
@@ -25,6 +26,8 @@ const appended = { append: true } as unknown as number;
 
 /** `lmdb` must get all records of a transaction in one turn. A flush is due at fewer than this. */
 const pooledCountMax = 6_000;
+/** A record of up to this size gets no pages of its own. */
+const inlineBytesMax = 1_024;
 
 export function commitsOf(database: Database): Commits {
   if (commitThreads !== undefined)
@@ -41,8 +44,17 @@ export function commitsOf(database: Database): Commits {
     packedCountMax: pooledCountMax,
     attach: async () => {},
     write,
-    writePacked: (parts, last) => write([...packedRecords(parts), ...last]),
+    writePacked: (parts, last) => write(withoutReplaced([...packedRecords(parts), ...last])),
     clear: () => database.clearAsync(),
     close: () => database.close(),
   };
+}
+
+/** Keeps only each key's last write, if a value is large. See "Large values" in storage/README.md. */
+function withoutReplaced(records: readonly StoreWrite[]): readonly StoreWrite[] {
+  const hasLargeValue = records.some(
+    ({ key, value }) => key.length + (value?.length ?? 0) > inlineBytesMax,
+  );
+  if (!hasLargeValue) return records;
+  return [...new Map(records.map((record) => [latin1(record.key), record])).values()];
 }

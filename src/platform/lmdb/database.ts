@@ -61,8 +61,7 @@ export function openDatabase(
     safeRestore: true,
     maxReaders: readersMax,
     maxDbs: 1,
-    // Load the free list in each transaction. A retained one is saved only in part, and `lmdb` misses
-    // the change if a large value is freed by the transaction that wrote it (kriszyp/lmdb-js#321).
+    // A retained free list can be saved incompletely. See "Large values" in storage/README.md.
     maxFreeSpaceToRetain: 0,
     ...options,
   };

@@ -66,6 +66,32 @@ describe.each([
     await again.close();
   });
 
+  test('a flush beside a snapshot can remove large values that it has written', async () => {
+    setUp();
+    const { store, flush, close } = await opened(folder());
+    let count = 0;
+    const append = (values: number, valueBytes: number): void => {
+      for (let left = values; left > 0; left--)
+        store.append(keyOf(count++), new Uint8Array(valueBytes));
+    };
+    for (let left = 10; left > 0; left--) {
+      append(1, 100);
+      await flush();
+    }
+    const snapshot = store.snapshot();
+    // These use up the free pages, and the snapshot keeps others from becoming free.
+    for (let left = 10; left > 0; left--) {
+      append(20, 3_000);
+      await flush();
+    }
+    append(800, 7_000);
+    for (let at = count - 800; at < count; at += 2) store.remove(keyOf(at));
+    expect(await flush()).toBe(1);
+    expect([...store.range({ from: keyOf(count - 800) })]).toHaveLength(400);
+    snapshot.close();
+    await close();
+  });
+
   test('flushes during defragmentation stay packed, and the copy gets them all', async () => {
     setUp();
     const { store, flush, close } = await opened(folder());
