@@ -28,6 +28,7 @@ test.each([
   [301_169, 'busy'],
   [7_301_722, 'hostile'],
   [8_002_081, 'volumes'],
+  [1_799_150_168_492, 'hostile'],
 ] as const)(
   'the regression seed %i passes on the simulated "%s" hosting platform',
   async (seed, platform) => {

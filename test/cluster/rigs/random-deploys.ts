@@ -82,6 +82,8 @@ class Run {
   readonly #random: SeededRandom;
   /** Stopped replicas whose volumes come back. */
   #parked: Replica[] = [];
+  /** Where each process's log begins. One whose start fails closes, and warns, before it is stopped. */
+  readonly #firstLines = new Map<Replica, number>();
   #hasLostDisk = false;
   #haveFaultsStopped = false;
 
@@ -287,13 +289,14 @@ class Run {
       cluster: { zone, standbys: 1, leaveTimeoutMs: 10_000, probationMs },
     };
     const replica = this.cluster.start(volumeOf ? {} : options, volumeOf);
+    this.#firstLines.set(replica, this.cluster.lines.length);
     replica.node.clocks.rate = 0.96 + 0.08 * this.#random.fraction();
     return replica;
   }
 
   #stop(replica: Replica): void {
     const { cluster } = this;
-    const linesBefore = cluster.lines.length;
+    const linesBefore = this.#firstLines.get(replica) ?? cluster.lines.length;
     const stopping = cluster.stop(replica);
     const graceMs = this.#pick([30, 300, 20_000, 20_000]) * (0.6 + this.#random.fraction());
     let isKilled = false;
