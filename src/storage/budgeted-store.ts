@@ -101,11 +101,10 @@ class BudgetedFile {
       const written: Done = (error) => {
         const before = this.#paidBytes;
         this.#paidBytes = this.#size().fileBytes;
-        const grownBytes = Math.max(0, this.#paidBytes - before);
-        // A write in slices can fail after the file has grown.
-        if (error !== null) return budget.measure(() => ended(error, grownBytes));
-        if (changes.bytes > 0) this.#isPostponed = false;
-        ended(null, grownBytes);
+        const hasStoredData = error === null && changes.bytes > 0;
+        if (hasStoredData) this.#isPostponed = false;
+        // A write that fails can have grown the file too.
+        ended(error, Math.max(0, this.#paidBytes - before));
       };
       write(written, fitsAtOnce);
     });

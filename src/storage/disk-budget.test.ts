@@ -65,7 +65,7 @@ test.each([
   expect(held).toEqual([0, heldMib, 0]);
 });
 
-test("counts the growth of a store's file during a write that fails", () => {
+test.each([1, 8])("counts a store's growth once, if a write of %i MiB fails", (writtenMib) => {
   let fileBytes = 20 * MIB;
   const budget = new DiskBudget(
     {
@@ -89,6 +89,6 @@ test("counts the growth of a store's file during a write that fails", () => {
     },
   };
   const store = budgetedStore(failing as unknown as OrderedStore, 'kv', budget);
-  store.write([{ key: new Uint8Array(1), value: new Uint8Array(8 * MIB) }], ignore);
+  store.write([{ key: new Uint8Array(1), value: new Uint8Array(writtenMib * MIB) }], ignore);
   expect(Math.round(budget.freeBytes / MIB)).toBe(32);
 });
