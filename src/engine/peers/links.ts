@@ -157,9 +157,7 @@ export class Links {
     this.#closeSpares();
     this.#decideClaims();
     if (this.#closing) return;
-    for (const [peer, record] of this.#records) {
-      if (!record.removed && peer !== this.self.member) this.#dialIfDue(peer, record);
-    }
+    for (const peer of this.#peers) this.#dialIfDue(peer, this.#records.get(peer)!);
   }
 
   /** Closes all links after sending their queued data, and rejects new ones. */
