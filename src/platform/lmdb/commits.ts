@@ -1,5 +1,4 @@
 /** How transactions reach an LMDB file: through libuv's pool, or through a thread of the store's own. */
-import { latin1 } from '../../base/latin1.ts';
 import { type PackedWrites, packedRecords } from '../../ports/packed-writes.ts';
 import type { StoreWrite } from '../../ports/store.ts';
 import { commitThreads } from '../io/system.ts';
@@ -56,5 +55,10 @@ function withoutReplaced(records: readonly StoreWrite[]): readonly StoreWrite[] 
     ({ key, value }) => key.length + (value?.length ?? 0) > inlineBytesMax,
   );
   if (!hasLargeValue) return records;
-  return [...new Map(records.map((record) => [latin1(record.key), record])).values()];
+  return [...new Map(records.map((record) => [textOf(record.key), record])).values()];
+}
+
+/** For keys of 1,000 bytes, `latin1()` takes over ten times as long, and all of this runs in one turn. */
+function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1');
 }
