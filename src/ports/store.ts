@@ -74,7 +74,11 @@ export interface StoreSize {
  * itself must be exhausted or ended in the event loop turn that created it.
  */
 export interface OrderedStore extends StoreView {
-  /** Applies a batch atomically and syncs it. Batches take effect in the order of their calls. */
+  /**
+   * Applies a batch atomically and syncs it. Batches take effect in the order of their calls. A value
+   * over 1 KiB must not be replaced or removed before its write has ended: see "Large values" in
+   * storage/README.md.
+   */
   write(batch: readonly StoreWrite[], done: Done): void;
   /**
    * Like `write`, but never blocks the event loop for long. Until it completes, reads may see part of
