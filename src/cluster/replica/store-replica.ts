@@ -12,7 +12,7 @@ import type { ClusterConnection } from './cluster-connection.ts';
 import type { KnownHistory } from './history.ts';
 import { Lifecycle } from './lifecycle.ts';
 import type { ManagedMember } from './member-opener.ts';
-import { messageOf } from './notices.ts';
+import { messageOf, notLeftWarning } from './notices.ts';
 import { type ClusterPorts, openReplica } from './open-replica.ts';
 import type { ClusterReplica } from './replica.ts';
 
@@ -92,7 +92,7 @@ export class StoreReplica {
     this.#replica = await openReplica(ports, options, parts);
     while (!stop.aborted) {
       const managed = await this.#replica.nextMember();
-      if (stop.aborted) return managed.member.close();
+      if (stop.aborted) return managed.member.close().then(() => this.#warnIfFailed(managed));
       this.#managed = managed;
       await this.#serve(managed);
       await this.#release(managed);
@@ -115,28 +115,36 @@ export class StoreReplica {
   }
 
   /** Makes the replica a client, after its member has stopped. @throws the error that ends the store */
-  async #release({ member, manager, hasJoined }: ManagedMember): Promise<void> {
+  async #release(managed: ManagedMember): Promise<void> {
+    const { member, manager, hasJoined } = managed;
     const { aside } = this.#replica!;
     const { stopped, id, clusterId } = manager.member;
     const error = stopped.reason;
     const isInUse = this.#init.history.current !== undefined;
-    const isExpected = member.wasRemoved || hasCode(error, 'closing');
     // A starting replica is not ready if even a new member fails.
     const stepsAside =
       isQuorateError(error) && aside.covers(error) && (isInUse || hasJoined !== true);
-    const isFinal = this.#stop.aborted || !(isExpected || stepsAside);
+    const isFinal = this.#stop.aborted || (hasFailed(managed) && !stepsAside);
     // A member that was not removed may seal the backup while it closes.
     const isStuck = member.wasRemoved && manager.disk.isHanging;
     if (isFinal && !isStuck) await member.closed;
     else await aside.patiently(member.closed, closingBrieflyMs);
     this.#managed = undefined;
     this.#init.onMemberClosed();
-    if (this.#stop.aborted) return;
+    if (this.#stop.aborted) return this.#warnIfFailed(managed);
     if (isFinal) throw error;
     if (stepsAside) return aside.fail(error, { memberId: id, clusterId });
     member.logger.info({ reason: messageOf(error) }, 'no longer a member');
     const { problem } = manager.disk;
     if (problem !== undefined && manager.bucket?.isConfirmed !== false) aside.begin(problem);
+  }
+
+  /** Once the store is closing, nothing else reports a member that has failed instead of leaving. */
+  #warnIfFailed(managed: ManagedMember): void {
+    if (!hasFailed(managed)) return;
+    const { member, manager } = managed;
+    const err = manager.member.stopped.reason;
+    member.logger.warn({ err }, notLeftWarning(messageOf(err), member.dataDir));
   }
 
   /** Resolves when the member serves, or has begun to leave. */
@@ -176,6 +184,11 @@ export class StoreReplica {
       await this.#writeFirstEntries(managed, store);
     }
   }
+}
+
+/** Whether a member has stopped neither by its removal nor by closing. */
+function hasFailed({ member, manager }: ManagedMember): boolean {
+  return !member.wasRemoved && !hasCode(manager.member.stopped.reason, 'closing');
 }
 
 /** Resolves once the member has stopped, which needs no disk. Its files may stay open. */

@@ -1,5 +1,6 @@
-/** Closing at awkward moments: while a cluster adopts `cluster`, or while an upload hangs. */
+/** Closing at awkward moments: while a cluster adopts `cluster`, an upload hangs, or the member fails. */
 import { expect, test, vi } from 'vitest';
+import { QuorateError } from '../../../src/base/errors.ts';
 import { Objects } from '../../../src/member/archive/objects.ts';
 import { ClusterWorld, type Replica } from '../rigs/cluster-world.ts';
 
@@ -88,3 +89,29 @@ test('on a slow connection, only the first large upload is cut short', async () 
     'second',
   ]);
 });
+
+test.each([
+  ['disk-failed', 'before'],
+  ['disk-failed', 'during'],
+  ['member-failed', 'before'],
+  ['member-failed', 'during'],
+] as const)(
+  'a voter that fails with %s right %s its close says why, and that its directory is needed',
+  async (code, when) => {
+    const cluster = new ClusterWorld();
+    const [victim, ...others] = await cluster.scaleUp(3);
+    const member = victim!.member!;
+    // Nobody can remove it meanwhile.
+    for (const { node } of others) node.pause();
+    const fail = () => member.stop(new QuorateError(code, 'simulated'));
+    if (when === 'before') fail();
+    const stopping = cluster.stop(victim!);
+    if (when === 'during') {
+      await cluster.until(() => member.manager!.isLeaving);
+      fail();
+    }
+    await cluster.run(stopping);
+    const warning = new RegExp(`^warn ${victim!.name}: closing without .*: simulated\\. Keep `);
+    expect(cluster.lines.filter((line) => warning.test(line))).toHaveLength(1);
+  },
+);

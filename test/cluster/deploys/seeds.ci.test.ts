@@ -29,6 +29,7 @@ test.each([
   [7_301_722, 'hostile'],
   [8_002_081, 'volumes'],
   [1_799_150_168_492, 'hostile'],
+  [1_799_158_470_871, 'volumes'],
 ] as const)(
   'the regression seed %i passes on the simulated "%s" hosting platform',
   async (seed, platform) => {
