@@ -644,6 +644,7 @@ export class Member implements TypedGroupHost {
   }
 
   async #close(graceMs: number, keepsPlace = false): Promise<void> {
+    this.manager?.beginClose();
     const jobs = this.jobs.end(graceMs, (delayMs, callback) => this.after(delayMs, callback));
     // Without running jobs, shutdown starts synchronously.
     if (jobs !== undefined) await jobs;

@@ -1,4 +1,5 @@
 /** The steps of closing a store, on request or because its member was removed. */
+import type { QuorateError } from '../base/errors.ts';
 import { wrongValue } from '../base/known-options.ts';
 import { warnOnce } from '../base/warnings.ts';
 import type { Core } from './runtime/core.ts';
@@ -44,6 +45,13 @@ export async function closeRemoved(core: Core): Promise<void> {
     sessions.live?.end('the member was removed');
   }
   await disconnect(core, removedFarewellMs);
+}
+
+/** Draining is pointless without a member. `close()` still resolves, so only the log shows a failure. */
+export function memberStoppedWhileClosing({ tasks, client }: Core, err: QuorateError): void {
+  tasks.shortenDrain(0);
+  if (err.code === 'closing' || err.code === 'removed-member') return;
+  client.backend.logger.error({ err }, 'the member failed while the store was closing');
 }
 
 async function disconnect(

@@ -15,7 +15,13 @@ import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { backupOf } from './backup.ts';
 import { Channel } from './channels/channel.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
-import { closeRemoved, closeStore, drainMsOf, graceMsDefault } from './closing.ts';
+import {
+  closeRemoved,
+  closeStore,
+  drainMsOf,
+  graceMsDefault,
+  memberStoppedWhileClosing,
+} from './closing.ts';
 import { CopyingExecutor } from './compat/copying-executor.ts';
 import { Counter } from './counters/counter.ts';
 import {
@@ -130,7 +136,8 @@ export class Store extends Keyspace<string> {
       core.client.closed.addEventListener('abort', resolve);
     });
     backend.onEnd((error) => {
-      if (this.#closing !== undefined) return void core.tasks.shortenDrain(0);
+      if (this.#stoppedBy !== undefined) return;
+      if (this.#closing !== undefined) return memberStoppedWhileClosing(core, error);
       this.#stoppedBy = error;
       backend.logger.error({ err: error }, 'closing the store because its member has stopped');
       if (error.code === 'removed-member') this.#closing = closeRemoved(core);

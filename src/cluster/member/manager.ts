@@ -5,6 +5,7 @@
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { noLeaderError } from '../../engine/errors.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
@@ -33,10 +34,11 @@ import type { ClusterRecord, RecordRepository } from '../record/record.ts';
 import { answerRelay } from '../record/record-relay.ts';
 import type { ReplicaDirectory } from '../replica/directory.ts';
 import type { Lifecycle } from '../replica/lifecycle.ts';
-import { messageOf, notLeftWarning } from '../replica/notices.ts';
+import { messageOf } from '../replica/notices.ts';
 import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
+import { type ClosingMember, reportFailure, reportNotLeft } from './closing-reports.ts';
 import { depart, logLastHashes } from './departure.ts';
 import { DiskWatch, type StoreSpace } from './disk-watch.ts';
 import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
@@ -95,6 +97,7 @@ export class Manager implements MemberManager {
   /** When a leaving member can no longer wait for a successor, which has been wanted since it retired. */
   #urgentAtMs = Number.POSITIVE_INFINITY;
   #trustsSilenceAtMs = 0;
+  #stoppedIn: Stage | undefined;
 
   constructor(init: ManagerInit) {
     const { ports, records, life, settings } = init;
@@ -146,6 +149,7 @@ export class Manager implements MemberManager {
     });
     whenFired([member.stopped], () => {
       unfollow();
+      this.#stoppedIn = life.phase.stage;
       life.send('member-stopped');
     });
     init.member.manager = this;
@@ -163,6 +167,12 @@ export class Manager implements MemberManager {
 
   get isLeaving(): boolean {
     return !this.member.stopped.aborted && isLeaving(this.#init.life.phase);
+  }
+
+  /** Whether the member has stopped neither by its removal nor by closing. */
+  get hasFailed(): boolean {
+    const { aborted, reason } = this.member.stopped;
+    return aborted && !this.#init.member.wasRemoved && !hasCode(reason, 'closing');
   }
 
   get isNeeded(): boolean {
@@ -261,6 +271,12 @@ export class Manager implements MemberManager {
     );
   }
 
+  beginClose(): void {
+    whenFired([this.member.stopped], () => {
+      if (this.hasFailed) reportFailure(this.#closingMember, this.#stoppedIn === 'sealing');
+    });
+  }
+
   async leave(): Promise<void> {
     const { ports, settings, life } = this.#init;
     const { member, bucket } = this;
@@ -297,9 +313,13 @@ export class Manager implements MemberManager {
     });
     if (departure.outcome === 'last') return this.#seal(deadlineMs);
     if (departure.outcome === 'done') return;
-    if (member.isOnlyVoter && bucket !== undefined)
-      return reportUnsealed({ member, dataDir }, departure.obstacle);
-    member.logger.warn({}, notLeftWarning(departure.obstacle, dataDir));
+    reportNotLeft(this.#closingMember, departure.obstacle);
+  }
+
+  get #closingMember(): ClosingMember {
+    const { member, bucket } = this;
+    const mustSeal = bucket !== undefined && member.isOnlyVoter;
+    return { member, dataDir: this.#init.member.dataDir, mustSeal };
   }
 
   async #seal(deadlineMs: number): Promise<void> {

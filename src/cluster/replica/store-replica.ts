@@ -1,7 +1,7 @@
 /** Runs the replica of a store: takes each of its members through the stages of phase.ts. */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { hasCode, isQuorateError } from '../../base/has-code.ts';
+import { isQuorateError } from '../../base/has-code.ts';
 import type { Member } from '../../member/member.ts';
 import type { Tuning } from '../../member/startup-options.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
@@ -12,7 +12,7 @@ import type { ClusterConnection } from './cluster-connection.ts';
 import type { KnownHistory } from './history.ts';
 import { Lifecycle } from './lifecycle.ts';
 import type { ManagedMember } from './member-opener.ts';
-import { messageOf, notLeftWarning } from './notices.ts';
+import { messageOf } from './notices.ts';
 import { type ClusterPorts, openReplica } from './open-replica.ts';
 import type { ClusterReplica } from './replica.ts';
 
@@ -92,7 +92,7 @@ export class StoreReplica {
     this.#replica = await openReplica(ports, options, parts);
     while (!stop.aborted) {
       const managed = await this.#replica.nextMember();
-      if (stop.aborted) return managed.member.close().then(() => this.#warnIfFailed(managed));
+      if (stop.aborted) return managed.member.close();
       this.#managed = managed;
       await this.#serve(managed);
       await this.#release(managed);
@@ -124,27 +124,19 @@ export class StoreReplica {
     // A starting replica is not ready if even a new member fails.
     const stepsAside =
       isQuorateError(error) && aside.covers(error) && (isInUse || hasJoined !== true);
-    const isFinal = this.#stop.aborted || (hasFailed(managed) && !stepsAside);
+    const isFinal = this.#stop.aborted || (manager.hasFailed && !stepsAside);
     // A member that was not removed may seal the backup while it closes.
     const isStuck = member.wasRemoved && manager.disk.isHanging;
     if (isFinal && !isStuck) await member.closed;
     else await aside.patiently(member.closed, closingBrieflyMs);
     this.#managed = undefined;
     this.#init.onMemberClosed();
-    if (this.#stop.aborted) return this.#warnIfFailed(managed);
+    if (this.#stop.aborted) return;
     if (isFinal) throw error;
     if (stepsAside) return aside.fail(error, { memberId: id, clusterId });
     member.logger.info({ reason: messageOf(error) }, 'no longer a member');
     const { problem } = manager.disk;
     if (problem !== undefined && manager.bucket?.isConfirmed !== false) aside.begin(problem);
-  }
-
-  /** Once the store is closing, nothing else reports a member that has failed instead of leaving. */
-  #warnIfFailed(managed: ManagedMember): void {
-    if (!hasFailed(managed)) return;
-    const { member, manager } = managed;
-    const err = manager.member.stopped.reason;
-    member.logger.warn({ err }, notLeftWarning(messageOf(err), member.dataDir));
   }
 
   /** Resolves when the member serves, or has begun to leave. */
@@ -184,11 +176,6 @@ export class StoreReplica {
       await this.#writeFirstEntries(managed, store);
     }
   }
-}
-
-/** Whether a member has stopped neither by its removal nor by closing. */
-function hasFailed({ member, manager }: ManagedMember): boolean {
-  return !member.wasRemoved && !hasCode(manager.member.stopped.reason, 'closing');
 }
 
 /** Resolves once the member has stopped, which needs no disk. Its files may stay open. */

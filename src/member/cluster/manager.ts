@@ -62,6 +62,8 @@ export interface MemberManager {
   readonly backupProblem: string | undefined;
   readonly diskFault: DiskFault | undefined;
   ready(options: RequestOptions): Promise<void>;
+  /** Logs the member's failure, earlier or later: `close()` resolves even if it could not leave. */
+  beginClose(): void;
   /**
    * Hands over the member's vote or, if it is the last member, completes the backup. Never rejects.
    */

@@ -2,7 +2,9 @@
 import { expect, test, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { Objects } from '../../../src/member/archive/objects.ts';
+import { healthyDisk } from '../../../src/sim/disk-faults.ts';
 import { ClusterWorld, type Replica } from '../rigs/cluster-world.ts';
+import { ledger, MachineFleet } from '../rigs/machine-fleet.ts';
 
 const add = (cluster: ClusterWorld, { store }: Replica) =>
   cluster.run(store!.counter('n').add(1, { timeoutMs: 10_000 }));
@@ -113,5 +115,83 @@ test.each([
     await cluster.run(stopping);
     const warning = new RegExp(`^warn ${victim!.name}: closing without .*: simulated\\. Keep `);
     expect(cluster.lines.filter((line) => warning.test(line))).toHaveLength(1);
+  },
+);
+
+const failingSyncs = { ...healthyDisk, syncErrorChance: 1 };
+const adviceOf = (cluster: ClusterWorld, name: string) =>
+  cluster.lines.filter((line) =>
+    new RegExp(`^\\w+ ${name}: (closing without|could not seal)`).test(line),
+  );
+
+test('members of machines whose disks fail while they close each say to keep the directory', async () => {
+  const fleet = new MachineFleet();
+  const { cluster, apps } = fleet;
+  await fleet.play(async () => {
+    for (let left = 3; left > 0; left--) await fleet.add({ l: ledger() });
+  });
+  await cluster.pass(2_000);
+  for (const { node } of apps) node.volume.faults = failingSyncs;
+  await cluster.run(Promise.all(apps.map(({ member }) => member.close())), 120_000);
+  for (const { node } of apps)
+    expect(adviceOf(cluster, node.name)).toEqual([expect.stringMatching(/^warn .*sync.* Keep /)]);
+});
+
+test('a disk that fails during a close, and then hangs, is still reported', async () => {
+  const cluster = new ClusterWorld();
+  const replicas = await cluster.scaleUp(3);
+  const victim = replicas[0]!;
+  for (const { node } of replicas) node.volume.faults = failingSyncs;
+  victim.member!.manager!.onStop(() => victim.node.volume.hang());
+  await cluster.run(victim.store!.close(), 120_000);
+  expect(adviceOf(cluster, victim.name)).toEqual([expect.stringMatching(/^warn .*sync.* Keep /)]);
+});
+
+test('a sole voter that fails before it can seal says to start the next replica on its directory', async () => {
+  const cluster = new ClusterWorld();
+  const [only] = await cluster.scaleUp(1);
+  const closing = only!.store!.close();
+  only!.member!.stop(new QuorateError('disk-failed', 'simulated'));
+  await cluster.run(closing);
+  expect(adviceOf(cluster, only!.name)).toEqual([
+    expect.stringMatching(/could not seal the backup: simulated.* start the next replica with it/),
+  ]);
+});
+
+test('a failure that does not prevent the seal is logged without advice', async () => {
+  const cluster = new ClusterWorld();
+  const [only] = await cluster.scaleUp(1);
+  const member = only!.member!;
+  member.farewells.add(() => void member.stop(new QuorateError('disk-failed', 'simulated')));
+  await cluster.run(only!.store!.close());
+  expect(cluster.record?.state).toBe('sealed');
+  expect(cluster.lines).toContainEqual(expect.stringMatching(/^error .*has stopped: simulated/));
+  expect(adviceOf(cluster, only!.name)).toEqual([]);
+});
+
+test.each(['wrong-cluster', 'wrong-incarnation', 'duplicate-member', 'wrong-machine'] as const)(
+  'a close after %s logs the error, and does not say to keep the rejected directory',
+  async (code) => {
+    const cluster = new ClusterWorld();
+    const [victim] = await cluster.scaleUp(3);
+    victim!.member!.stop(new QuorateError(code, 'simulated'));
+    await cluster.run(victim!.store!.close());
+    expect(cluster.lines).toContainEqual(expect.stringMatching(/^error .*has stopped: simulated/));
+    expect(adviceOf(cluster, victim!.name)).toEqual([]);
+  },
+);
+
+test.each([true, false])(
+  'a store without `cluster` logs a failure during its close: %s',
+  async (fails) => {
+    const cluster = new ClusterWorld();
+    const [only] = await cluster.scaleUp(1, { cluster: undefined, name: 'r1' });
+    const member = only!.member!;
+    const closing = only!.store!.close();
+    if (fails) member.stop(new QuorateError('disk-failed', 'simulated'));
+    await cluster.run(closing);
+    expect(cluster.lines.filter((line) => line.startsWith('error'))).toEqual(
+      fails ? [expect.stringContaining('failed while the store was closing')] : [],
+    );
   },
 );
