@@ -23,9 +23,9 @@ export function reportNotLeft(closing: ClosingMember, obstacle: unknown): void {
   member.logger.warn(fields, notLeftWarning(messageOf(obstacle), dataDir));
 }
 
-/** Reports a member that has stopped neither by its removal nor by closing. */
-export function reportFailure(closing: ClosingMember, wasSealing: boolean): void {
-  const { logger, stopped } = closing.member;
+export function reportIfFailed(closing: ClosingMember, wasSealing: boolean): void {
+  const { logger, stopped, hasFailed } = closing.member;
+  if (!hasFailed) return;
   const err = stopped.reason;
   const isRejected = isMisfit(err) || rejections.some((code) => hasCode(err, code));
   // The seal can still succeed, and reports its own outcome.

@@ -5,7 +5,6 @@
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { hasCode } from '../../base/has-code.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { noLeaderError } from '../../engine/errors.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
@@ -38,13 +37,14 @@ import { messageOf } from '../replica/notices.ts';
 import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
-import { type ClosingMember, reportFailure, reportNotLeft } from './closing-reports.ts';
+import { type ClosingMember, reportIfFailed, reportNotLeft } from './closing-reports.ts';
 import { depart, logLastHashes } from './departure.ts';
 import { DiskWatch, type StoreSpace } from './disk-watch.ts';
 import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
 import { MemberControl } from './member-control.ts';
 import { registerMetrics } from './metrics.ts';
 import { Readiness } from './readiness.ts';
+import { unmanagedVerdict } from './unmanaged-verdict.ts';
 
 export interface ManagerInit extends MemberOrigin {
   readonly ports: Ports;
@@ -169,12 +169,6 @@ export class Manager implements MemberManager {
     return !this.member.stopped.aborted && isLeaving(this.#init.life.phase);
   }
 
-  /** Whether the member has stopped neither by its removal nor by closing. */
-  get hasFailed(): boolean {
-    const { aborted, reason } = this.member.stopped;
-    return aborted && !this.#init.member.wasRemoved && !hasCode(reason, 'closing');
-  }
-
   get isNeeded(): boolean {
     const { member, bucket } = this;
     if (bucket === undefined || member.stopped.aborted) return false;
@@ -272,9 +266,8 @@ export class Manager implements MemberManager {
   }
 
   beginClose(): void {
-    whenFired([this.member.stopped], () => {
-      if (this.hasFailed) reportFailure(this.#closingMember, this.#stoppedIn === 'sealing');
-    });
+    const report = () => reportIfFailed(this.#closingMember, this.#stoppedIn === 'sealing');
+    whenFired([this.member.stopped], report);
   }
 
   async leave(): Promise<void> {
@@ -491,23 +484,13 @@ export class Manager implements MemberManager {
     // A member that is still joining may only be behind, and must not admit others on that basis.
     if (request.type === 'apply' && !member.has('assigned-voters'))
       await member.confirmQuorum(forwardMsMax);
-    if (!member.has('assigned-voters')) return this.#unmanagedVerdict(request);
+    if (!member.has('assigned-voters')) return unmanagedVerdict(member, request);
     try {
       return await member.call(leader, { ...request, isForwarded: true }, forwardMsMax);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'unknown-command') throw error;
-      return this.#unmanagedVerdict(request);
+      return unmanagedVerdict(member, request);
     }
-  }
-
-  /** The answer while the leader runs without `cluster`: every replica joins and votes. */
-  #unmanagedVerdict(request: CoordinatorRequest): Verdict {
-    const { clusterId, system } = this.member;
-    const endpoints = system.members.map(({ name, address }) => ({ name, address }));
-    if (request.type !== 'apply' || request.joins === 'never') return { clusterId, endpoints };
-    const [name, fallback] = request.names;
-    const admittedAs = endpoints.some((each) => each.name === name) ? fallback : name;
-    return { clusterId, endpoints, admittedAs };
   }
 
   #requestId(): string {

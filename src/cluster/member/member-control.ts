@@ -6,6 +6,7 @@ import { type Behaviour, releaseOf } from '../../base/behaviours.ts';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hasRelease, type Release } from '../../base/features.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { callKinds } from '../../engine/call-kinds.ts';
 import type { RolesCommand } from '../../engine/cluster/roles.ts';
 import type { SystemState } from '../../engine/cluster/system-machine.ts';
@@ -45,6 +46,12 @@ export class MemberControl {
 
   get entry(): RecordedMember {
     return { id: this.id, name: this.#member.name, address: this.#member.advertise };
+  }
+
+  /** Whether the member has stopped neither by its removal nor by closing. */
+  get hasFailed(): boolean {
+    const { aborted, reason } = this.stopped;
+    return aborted && !this.#member.wasRemoved && !hasCode(reason, 'closing');
   }
 
   /** The members, groups and roles, as far as this member has applied them. */

@@ -124,7 +124,7 @@ export class StoreReplica {
     // A starting replica is not ready if even a new member fails.
     const stepsAside =
       isQuorateError(error) && aside.covers(error) && (isInUse || hasJoined !== true);
-    const isFinal = this.#stop.aborted || (manager.hasFailed && !stepsAside);
+    const isFinal = this.#stop.aborted || (manager.member.hasFailed && !stepsAside);
     // A member that was not removed may seal the backup while it closes.
     const isStuck = member.wasRemoved && manager.disk.isHanging;
     if (isFinal && !isStuck) await member.closed;
