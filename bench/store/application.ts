@@ -15,7 +15,7 @@ export const any = (): number => Math.floor(Math.random() * 10_000);
 /** The first instance is in the zone of the Redis primary. */
 export const connection = { host: '127.0.0.1', port: (at === 0 ? ports : remotePorts)[0] };
 
-export async function connectQuorate(): Promise<current.Store> {
+export async function connectQuorate(settings?: { historyMs: number }): Promise<current.Store> {
   // Load only the measured build: unused code would change when and how long V8 collects garbage.
   const quorate: typeof current = await (build === undefined
     ? import('../../src/store.ts')
@@ -29,6 +29,7 @@ export async function connectQuorate(): Promise<current.Store> {
   }));
   const member = {
     ...options,
+    ...settings,
     dataDir: join(directory, `${at}`),
     listen: `127.0.0.1:${ports[at]}`,
     advertise: peers[at]!.address,

@@ -23,6 +23,8 @@ export interface Measured {
   readonly latenciesMs?: readonly number[];
   /** The longest time for which the event loop was blocked. */
   readonly blockMs?: number;
+  /** The same for the store's worker thread. */
+  readonly workerBlockMs?: number;
   /** The heap that a loaded machine takes, and the store's estimate of it. */
   readonly heapMib?: number;
   readonly estimateMib?: number;
