@@ -23,8 +23,8 @@ export interface IoCall {
   readonly args: readonly unknown[];
   /** How much memory the call needs for its bytes. */
   readonly length?: number;
-  /** Writes the call's bytes, when a thread is about to run it. */
-  fill?(bytes: Uint8Array): void;
+  /** Writes the call's bytes, when a thread is about to run it. The thread waits for a returned promise. */
+  fill?(bytes: Uint8Array): Promise<void> | undefined;
   /** The only thread that may run it. */
   readonly thread?: IoThread | undefined;
   /** Called once if `thread` is stuck in another call. This one stays queued. */
@@ -91,11 +91,19 @@ export class IoThreads {
   }
 
   #send(runner: Runner, call: IoCall): void {
-    const { name, args, length = 0 } = call;
+    const { length = 0 } = call;
     const large = length > scratchBytes ? new Uint8Array(length) : undefined;
-    call.fill?.(large ?? runner.setup.scratch);
+    const filled = call.fill?.(large ?? runner.setup.scratch);
     runner.state = call;
     runner.sinceMs = performance.now();
+    if (filled === undefined) return this.#post(runner, call, large);
+    filled.then(
+      () => this.#post(runner, call, large),
+      (error: Error) => this.#replied(runner, [{ message: error.message, cause: error }]),
+    );
+  }
+
+  #post(runner: Runner, { name, args }: IoCall, large: Uint8Array<ArrayBuffer> | undefined): void {
     const fitsSlot = name === 'write' && large === undefined;
     if (fitsSlot && runner.slot.isWatched)
       return runner.slot.write(args, (reply) => this.#replied(runner, reply));

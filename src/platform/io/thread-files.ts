@@ -58,7 +58,7 @@ function callbacksOn(threads: IoThreads) {
 
   function writev(file: number, buffers: readonly Uint8Array[], at: number | null, done: Callback) {
     const length = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
-    const fill = (bytes: Uint8Array): void => {
+    const fill = (bytes: Uint8Array): undefined => {
       let used = 0;
       for (const buffer of buffers) {
         bytes.set(buffer, used);

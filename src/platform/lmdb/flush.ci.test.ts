@@ -1,12 +1,18 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { commitOnThreads } from '../../../test/ports/commit-threads.ts';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
 import type { OrderedStore } from '../../ports/store.ts';
+import { LayerBatch } from '../../storage/layer-writes.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
+import { Run } from '../../storage/run.ts';
 import { NodeStores } from '../files/node-stores.ts';
+import { Pacer } from '../process/pacer.ts';
+import { writeFlush } from './flush.ts';
+import type { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';
 
 const world = { until: untilReal };
@@ -146,5 +152,47 @@ test('a flush is written in slices if its keys are scattered over many pages', a
   expect(await write(8_000, 2)).toBe(1);
   expect(await write(8_000, 32)).toBeGreaterThan(10);
   expect(store.get(keyOf(64))).toEqual(keyOf(32));
+  await close();
+});
+
+/** The largest share of the work that a single turn of the event loop did. */
+async function shareOfOneTurn(running: Promise<unknown>, workSoFar: () => number): Promise<number> {
+  let isRunning = true;
+  const ended = running.finally(() => {
+    isRunning = false;
+  });
+  let [before, most] = [0, 0];
+  while (isRunning) {
+    await nextTurn();
+    most = Math.max(most, workSoFar() - before);
+    before = workSoFar();
+  }
+  await ended;
+  return most / workSoFar();
+}
+
+test('the pages of a large flush are estimated over several turns', async () => {
+  const run = new Run();
+  for (let at = 0; at < 30_000; at++) run.add(keyOf(at), keyOf(at));
+  const database = { getKeys: vi.fn(() => []) };
+  const writer = { packedCountMax: Number.POSITIVE_INFINITY, writePacked: vi.fn() };
+  const file = { database, writer } as unknown as OpenFile;
+  const written = writeFlush(file, new LayerBatch([run]), () => false, new Pacer());
+  expect(await shareOfOneTurn(written, () => database.getKeys.mock.calls.length)).toBeLessThan(0.6);
+  expect(writer.writePacked).toHaveBeenCalledOnce();
+});
+
+test('a large flush is copied to the I/O thread over several turns, in one transaction', async () => {
+  commitOnThreads();
+  const { store, flush, close } = await opened(folder());
+  const count = 1_000;
+  for (let at = 0; at < count; at++) store.append(keyOf(at), new Uint8Array(10_000).fill(at));
+  const { mock } = vi.spyOn(Buffer.prototype, 'fill');
+  const copiedBytes = () => (mock.contexts as Buffer[]).reduce((sum, to) => sum + to.length, 0);
+  const flushed = flush();
+  expect(await shareOfOneTurn(flushed, copiedBytes)).toBeLessThan(0.6);
+  expect(await flushed).toBe(1);
+  const stored = Array.from(store.range({}), ({ value }) => value.at(-1));
+  expect(stored).toEqual(Array.from({ length: count }, (_, at) => at % 256));
   await close();
 });

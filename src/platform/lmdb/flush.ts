@@ -21,6 +21,8 @@ const pagesMax = 6_000;
 /** Index entries fill a page with about twice as many, and records of history with half. */
 const rowsPerPage = 32;
 const samples = 32;
+/** Each sample opens a cursor, so this many take about a millisecond. */
+const samplesPerStep = 8;
 
 /** @param isClosing see {@link writeLongBatch} */
 export async function writeFlush(
@@ -30,8 +32,8 @@ export async function writeFlush(
   pacer: Pacer,
 ): Promise<void> {
   const steps = packingOf(file, batch);
-  const parts = steps && (await packed(steps, pacer));
-  if (parts === undefined || isHuge(file, parts, countOf(batch)))
+  const parts = steps && (await paced(steps, pacer));
+  if (parts === undefined || (await isHuge(file, parts, countOf(batch), pacer)))
     await writeLongBatch(file, batch, isClosing, pacer);
   else await file.writer.writePacked(parts);
 }
@@ -55,7 +57,7 @@ function countOf(batch: LongBatch): number {
   return (has(batch, 'size') ? batch.size : undefined) ?? Number.POSITIVE_INFINITY;
 }
 
-async function packed(steps: Iterator<void, PackedWrites>, pacer: Pacer): Promise<PackedWrites> {
+async function paced<Result>(steps: Iterator<void, Result>, pacer: Pacer): Promise<Result> {
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;
@@ -63,17 +65,26 @@ async function packed(steps: Iterator<void, PackedWrites>, pacer: Pacer): Promis
   }
 }
 
-function isHuge(file: OpenFile, parts: PackedWrites, count: number): boolean {
+async function isHuge(
+  file: OpenFile,
+  parts: PackedWrites,
+  count: number,
+  pacer: Pacer,
+): Promise<boolean> {
   const bytes = parts.reduce((sum, part) => sum + part.length, 0);
   if (bytes > scratchBytes) return true;
-  return count > pagesMax && changedPages(file, parts, count) > pagesMax;
+  return count > pagesMax && (await paced(changedPages(file, parts, count), pacer)) > pagesMax;
 }
 
 /**
  * An estimate from the stored rows between consecutive writes. Writes with half a page of rows between
  * them change one page for every two, and those with a page or more change one each.
  */
-function changedPages(file: OpenFile, parts: PackedWrites, count: number): number {
+function* changedPages(
+  file: OpenFile,
+  parts: PackedWrites,
+  count: number,
+): Generator<void, number> {
   const stride = Math.floor(count / samples);
   let pages = 0;
   let index = 0;
@@ -83,6 +94,7 @@ function changedPages(file: OpenFile, parts: PackedWrites, count: number): numbe
       if (++index % stride !== 0 || next === part.length) continue;
       const rows = countKeys(file.database, keyAt(part, at), keyAt(part, next), rowsPerPage);
       pages += (stride * rows) / rowsPerPage;
+      if (index % (stride * samplesPerStep) === 0) yield;
     }
   }
   return pages;

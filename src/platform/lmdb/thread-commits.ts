@@ -11,6 +11,7 @@ import {
 import type { StoreWrite } from '../../ports/store.ts';
 import { type IoCall, type IoThread, scratchBytes } from '../io/io-threads.ts';
 import type { CommitThreads } from '../io/system.ts';
+import { slices } from '../process/slice-scheduler.ts';
 import type { Origin } from './database.ts';
 
 interface Change {
@@ -22,6 +23,9 @@ interface Change {
   resolve(): void;
   reject(error: unknown): void;
 }
+
+/** Copying this much takes about two milliseconds while the thread's memory is still unused, and less later. */
+const sliceBytes = 2 * 2 ** 20;
 
 let lastId = 0;
 
@@ -125,11 +129,16 @@ function takeFitting(waiting: Change[]): Change[] {
 }
 
 /** Writes the changes as ports/packed-writes.ts describes. `commit` in io/io-program.ts reads them. */
-function pack(changes: readonly Change[], bytes: Uint8Array): void {
+async function pack(changes: readonly Change[], bytes: Uint8Array): Promise<void> {
   const head = new DataView(bytes.buffer);
   let at = 0;
+  let sliceEnd = sliceBytes;
   for (const { packed, kind, records } of changes) {
     for (const part of packed) {
+      if (at >= sliceEnd) {
+        await slices.next();
+        sliceEnd = at + sliceBytes;
+      }
       // `set` copies to shared memory byte by byte, unless both sides are aligned.
       if (part.length > 0) Buffer.from(bytes.buffer, at, part.length).fill(part);
       at += part.length;

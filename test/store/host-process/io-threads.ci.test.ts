@@ -5,12 +5,13 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DirectoryBucket } from '../../../src/platform/bucket/directory-bucket.ts';
 import { NodeDisk } from '../../../src/platform/files/node-disk.ts';
 import { NodeStores } from '../../../src/platform/files/node-stores.ts';
 import { CallBoard } from '../../../src/platform/io/call-board.ts';
-import { scratchBytes } from '../../../src/platform/io/io-threads.ts';
+import { type IoCall, type IoThread, scratchBytes } from '../../../src/platform/io/io-threads.ts';
 import { ioThreadsOf, systemOn } from '../../../src/platform/io/leave-pool.ts';
 import { replaceSystem } from '../../../src/platform/io/system.ts';
 import { threadFiles } from '../../../src/platform/io/thread-files.ts';
@@ -72,6 +73,30 @@ test('a thread that cannot start fails the call, and names the limits', async ()
   onTestFinished(() => execArgv.mockRestore());
   const calling = threadFiles(outside).promises.stat(root);
   await expect(calling).rejects.toThrow(/could not start an I\/O thread .* threads and open files/);
+});
+
+test('a call keeps its thread while it writes its bytes, and fails if that does', async () => {
+  const { data } = ioThreadsOf(new CallBoard());
+  onTestFinished(() => data.close());
+  const call = (more: Partial<IoCall>) =>
+    new Promise<{ error: Error | null; thread: IoThread }>((resolve) => {
+      const done: IoCall['done'] = (error, _value, _bytes, thread) => resolve({ error, thread });
+      data.run({ name: 'mkdir', args: [folder(), { recursive: true }], ...more, done });
+    });
+  const { thread } = await call({});
+  const events: string[] = [];
+  const fillAndFail = async () => {
+    await sleep(20);
+    events.push('first');
+    throw new Error('no bytes');
+  };
+  const [first, second] = await Promise.all([
+    call({ thread, fill: fillAndFail }),
+    call({ thread, fill: () => void events.push('second') }),
+  ]);
+  expect(events).toEqual(['first', 'second']);
+  expect(first.error?.message).toBe('no bytes');
+  expect(second.error).toBeNull();
 });
 
 test('a run of writes goes on after one that fails, a large one and another call', async () => {
