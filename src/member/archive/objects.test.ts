@@ -178,3 +178,24 @@ test('a stream is cut into parts of 4 MiB, of which three are in flight', async 
     ['parts/u/000003', 2, 10],
   ]);
 });
+
+test('a large segment is collected over several turns, and an abort stops that', async (rig) => {
+  const runs = [3 * 2 ** 20 + 5, 0, 2 ** 20].map((length, at) => ({
+    name: `g${at}`,
+    firstIndex: 1,
+    entries: new Uint8Array(Buffer.alloc(length, `pattern ${at}`)),
+  }));
+  const objects = new Objects(rig.archive());
+  const turns = vi.spyOn(objects, 'nextTurn');
+  await createSegment(objects, { ...emptyHead, sequence: 1 }, runs);
+  expect(turns.mock.calls.length).toBeGreaterThan(2);
+  const stored = (await readSegment(objects, 1)).runs;
+  for (const { name, entries } of runs)
+    expect(Buffer.compare(stored.get(name)!.entries, entries)).toBe(0);
+
+  const scope = objects.scope();
+  const created = createSegment(scope.objects, { ...emptyHead, sequence: 2 }, runs);
+  scope.end();
+  await fails(() => created, 'aborted');
+  expect(rig.keys('')).toHaveLength(1);
+});

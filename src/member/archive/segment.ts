@@ -6,6 +6,9 @@ import type { Entry } from '../../raft/entry.ts';
 import { segmentKey } from './archive.ts';
 import type { Objects } from './objects.ts';
 
+/** A segment's buffer is new memory, whose first write can take milliseconds per MiB. */
+const sliceBytes = 2 ** 20;
+
 /** A track is a gapless range of one group's log in the archive. This describes its current end. */
 export interface Track {
   readonly name: string;
@@ -132,8 +135,12 @@ export function readEntry(reader: ByteReader, index: number): Entry {
   return { type, term: reader.number(), index, data: reader.bytes() };
 }
 
-/** Returns false if another segment has this sequence number. */
-export function createSegment(
+/**
+ * Returns false if another segment has this sequence number.
+ *
+ * @param runs their entries must not change until it has settled
+ */
+export async function createSegment(
   objects: Objects,
   head: SegmentHead,
   runs: readonly Run[] = [],
@@ -154,13 +161,27 @@ export function createSegment(
     const start = new ByteWriter().text(name).number(firstIndex).number(entries.length);
     pieces.push(start.finish(), entries);
   }
-  const buffer = objects.buffer(pieces.reduce((sum, { length }) => sum + length, 0));
+  const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+  const buffer = objects.buffer(length);
+  await copyInSlices(objects, pieces, buffer);
+  return objects.create(segmentKey(head.sequence), buffer.subarray(0, length), buffer);
+}
+
+async function copyInSlices(
+  objects: Objects,
+  pieces: readonly Uint8Array[],
+  to: Uint8Array,
+): Promise<void> {
   let end = 0;
   for (const piece of pieces) {
-    buffer.set(piece, end);
-    end += piece.length;
+    for (let at = 0; at < piece.length; ) {
+      const slice = piece.subarray(at, at + sliceBytes - (end % sliceBytes));
+      to.set(slice, end);
+      at += slice.length;
+      end += slice.length;
+      if (end % sliceBytes === 0) await objects.nextTurn();
+    }
   }
-  return objects.create(segmentKey(head.sequence), buffer.subarray(0, end), buffer);
 }
 
 /** @throws QuorateError `backup-damaged` if it is missing or corrupt, or as `decodeObject` */
