@@ -7,7 +7,7 @@ import { segmentKey } from './archive.ts';
 import type { Objects } from './objects.ts';
 
 /** A segment's buffer is new memory, whose first write can take milliseconds per MiB. */
-const sliceBytes = 2 ** 20;
+const sliceBytes = 2 ** 19;
 
 /** A track is a gapless range of one group's log in the archive. This describes its current end. */
 export interface Track {

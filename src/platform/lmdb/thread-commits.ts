@@ -24,8 +24,8 @@ interface Change {
   reject(error: unknown): void;
 }
 
-/** Copying this much takes about two milliseconds while the thread's memory is still unused, and less later. */
-const sliceBytes = 2 * 2 ** 20;
+/** The first write to the thread's memory can take milliseconds per MiB. */
+const sliceBytes = 2 ** 20;
 
 let lastId = 0;
 
