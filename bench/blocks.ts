@@ -9,9 +9,17 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { WorkerCommand, Workload } from './blocks/worker.ts';
 import { flags, only, scale } from './store/flags.ts';
-import { withProcesses } from './store/processes.ts';
+import { rateOf, withProcesses } from './store/processes.ts';
 import type { Reply } from './store/protocol.ts';
 import { inTurns, median, printRow, rounds, whole } from './store/rounds.ts';
+
+interface Round {
+  readonly coldMs: number;
+  readonly warmMs: number;
+  readonly applicationMs: number;
+  /** A faster build makes larger segments and flushes, so compare the blocks with this in mind. */
+  readonly perSecond: number;
+}
 
 const worker = new URL('./blocks/worker.js', import.meta.url);
 const workloads: Workload[] = ['put with a TTL', 'put with 5 s of history', 'machine command'];
@@ -28,18 +36,18 @@ function longest(replies: readonly Reply[], field: 'blockMs' | 'workerBlockMs'):
   return Math.max(...replies.map((reply) => reply[field]!));
 }
 
-/** Returns the figures of one round, in the order of the columns. */
-function measure(workload: Workload, build: string | undefined): Promise<number[]> {
+function measure(workload: Workload, build: string | undefined): Promise<Round> {
   const subject = { contender: 'quorate', build } as const;
-  return withProcesses<WorkerCommand, number[]>(worker, subject, async (run) => {
+  return withProcesses<WorkerCommand, Round>(worker, subject, async (run) => {
     await run(() => ({ do: 'open', workload }));
     const cold = await run(() => ({ do: 'write', count: coldWrites / 3 }));
     const warm = await run(() => ({ do: 'write', count: warmWrites / 3 }));
-    return [
-      longest(cold, 'workerBlockMs'),
-      longest(warm, 'workerBlockMs'),
-      longest([...cold, ...warm], 'blockMs'),
-    ];
+    return {
+      coldMs: longest(cold, 'workerBlockMs'),
+      warmMs: longest(warm, 'workerBlockMs'),
+      applicationMs: longest([...cold, ...warm], 'blockMs'),
+      perSecond: rateOf(warm),
+    };
   });
 }
 
@@ -51,12 +59,13 @@ function summary(blocksMs: readonly number[]): string {
 
 console.log(`The longest block on any replica, in ms: the median and range of ${rounds} rounds.\n`);
 const phases = [`Worker, first ${whole(coldWrites)} writes`, `next ${whole(warmWrites)}`];
-printRow(['', 'Build', ...phases, 'Application']);
-console.log('|---|---|--:|--:|--:|');
+printRow(['', 'Build', ...phases, 'Application', 'Warm writes per second']);
+console.log('|---|---|--:|--:|--:|--:|');
 for (const workload of workloads.filter((name) => only.test(name))) {
   const results = await inTurns(builds, ({ build }) => measure(workload, build));
   for (const [at, { name }] of builds.entries()) {
-    const cells = [0, 1, 2].map((column) => summary(results[at]!.map((round) => round[column]!)));
-    printRow([workload, name, ...cells]);
+    const all = (figure: keyof Round): number[] => results[at]!.map((round) => round[figure]);
+    const blocks = [all('coldMs'), all('warmMs'), all('applicationMs')].map(summary);
+    printRow([workload, name, ...blocks, whole(median(all('perSecond')))]);
   }
 }
