@@ -186,7 +186,7 @@ test('a large segment is collected over several turns, and an abort stops that',
     entries: new Uint8Array(Buffer.alloc(length, `pattern ${at}`)),
   }));
   const objects = new Objects(rig.archive());
-  const turns = vi.spyOn(objects, 'nextTurn');
+  const turns = vi.spyOn(objects, 'nextSlice');
   await createSegment(objects, { ...emptyHead, sequence: 1 }, runs);
   expect(turns.mock.calls.length).toBeGreaterThan(2);
   const stored = (await readSegment(objects, 1)).runs;

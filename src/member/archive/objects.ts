@@ -9,7 +9,7 @@ import { FreeablePool } from '../../base/freeable-bytes.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketRequestOptions } from '../../ports/bucket.ts';
-import { endOfTurn, sleep } from '../../ports/sleep.ts';
+import { endOfTurn, nextSlice, sleep } from '../../ports/sleep.ts';
 import type { Archive } from './archive.ts';
 import {
   corruptArchiveError,
@@ -176,6 +176,12 @@ export class Objects {
   /** Lets other work run. @throws QuorateError `aborted` */
   async nextTurn(): Promise<void> {
     await endOfTurn(this.archive.ports.clock);
+    this.checkSignal();
+  }
+
+  /** Like {@link nextTurn}, but catches up if other work makes the turns long. */
+  async nextSlice(): Promise<void> {
+    await nextSlice(this.archive.ports.clock);
     this.checkSignal();
   }
 

@@ -179,7 +179,7 @@ async function copyInSlices(
       to.set(slice, end);
       at += slice.length;
       end += slice.length;
-      if (end % sliceBytes === 0) await objects.nextTurn();
+      if (end % sliceBytes === 0) await objects.nextSlice();
     }
   }
 }
