@@ -58,7 +58,7 @@ export interface LongBatch extends Iterable<StoreWrite> {
   /** An upper bound on those that are not appended, and so may each change another page. */
   readonly scatteredCount?: number | undefined;
   /** Packs the changes, in short steps. The result is valid until the write has completed. */
-  pack?(): Iterator<void, PackedWrites, void>;
+  pack?(): Generator<void, PackedWrites, void>;
 }
 
 /** A store's disk usage. */

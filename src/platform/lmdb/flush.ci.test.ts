@@ -9,6 +9,7 @@ import type { OrderedStore } from '../../ports/store.ts';
 import { LayerBatch } from '../../storage/layer-writes.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { Run } from '../../storage/run.ts';
+import { WriteTable } from '../../storage/write-table.ts';
 import { NodeStores } from '../files/node-stores.ts';
 import { Pacer } from '../process/pacer.ts';
 import { writeFlush } from './flush.ts';
@@ -194,5 +195,23 @@ test('a large flush is copied to the I/O thread over several turns, in one trans
   expect(await flushed).toBe(1);
   const stored = Array.from(store.range({}), ({ value }) => value.at(-1));
   expect(stored).toEqual(Array.from({ length: count }, (_, at) => at % 256));
+  await close();
+});
+
+test('a flush during defragmentation is packed over several turns, before later writes', async () => {
+  commitOnThreads();
+  const { raw, store, flush, close } = await opened(folder());
+  for (let at = 0; at < 200; at++) store.put(keyOf(at, 2), new Uint8Array(100_000));
+  await flush();
+  const table = new WriteTable();
+  for (let at = 0; at < 10_000; at++) table.set(keyOf(at), keyOf(1));
+  const shrunk = act(world, (done) => raw.shrink!(done));
+  await nextTurn();
+  const { mock } = vi.spyOn(Run.prototype, 'add');
+  const written = act(world, (done) => raw.writeLong!(new LayerBatch([table.snapshot()]), done));
+  const later = act(world, (done) => raw.write([{ key: keyOf(7), value: keyOf(2) }], done));
+  expect(await shareOfOneTurn(written, () => mock.calls.length)).toBeLessThan(0.6);
+  await Promise.all([later, shrunk]);
+  expect([7, 9_999].map((at) => raw.get(keyOf(at))?.[3])).toEqual([2, 1]);
   await close();
 });

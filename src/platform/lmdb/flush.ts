@@ -11,7 +11,7 @@ import {
 } from '../../ports/packed-writes.ts';
 import type { LongBatch } from '../../ports/store.ts';
 import { scratchBytes } from '../io/io-threads.ts';
-import type { Pacer } from '../process/pacer.ts';
+import { Pacer } from '../process/pacer.ts';
 import { countKeys } from './database.ts';
 import { writeLongBatch } from './long-batch.ts';
 import type { OpenFile } from './open-file.ts';
@@ -23,6 +23,10 @@ const rowsPerPage = 32;
 const samples = 32;
 /** Each sample opens a cursor, so this many take about a millisecond. */
 const samplesPerStep = 8;
+/** Most parts are whole blocks, so this is about 1 MiB. */
+const partsPerStep = 4;
+
+type PackableBatch = LongBatch & Required<Pick<LongBatch, 'pack'>>;
 
 /** @param isClosing see {@link writeLongBatch} */
 export async function writeFlush(
@@ -31,26 +35,41 @@ export async function writeFlush(
   isClosing: () => boolean,
   pacer: Pacer,
 ): Promise<void> {
-  const steps = packingOf(file, batch);
-  const parts = steps && (await paced(steps, pacer));
-  if (parts === undefined || (await isHuge(file, parts, countOf(batch), pacer)))
-    await writeLongBatch(file, batch, isClosing, pacer);
+  const parts = canPack(file, batch) ? await paced(ordinaryParts(file, batch), pacer) : undefined;
+  if (parts === undefined) await writeLongBatch(file, batch, isClosing, pacer);
   else await file.writer.writePacked(parts);
 }
 
-/** Packs a batch in one turn, if the file can take it in that form. */
-export function packedAtOnce(file: OpenFile, batch: LongBatch): PackedWrites | undefined {
-  const steps = packingOf(file, batch);
-  if (steps === undefined) return undefined;
-  for (;;) {
-    const { done, value } = steps.next();
-    if (done === true) return value;
-  }
+export function canPack(file: OpenFile, batch: LongBatch): batch is PackableBatch {
+  const isPackable = has(batch, 'pack') && batch.pack !== undefined;
+  return isPackable && countOf(batch) <= file.writer.packedCountMax;
 }
 
-function packingOf(file: OpenFile, batch: LongBatch): Iterator<void, PackedWrites> | undefined {
-  const mayPack = has(batch, 'pack') && countOf(batch) <= file.writer.packedCountMax;
-  return mayPack ? batch.pack?.() : undefined;
+/** Packs a batch into new memory, which stays valid after the batch's own has been reused. */
+export function packedCopy(batch: PackableBatch): Promise<PackedWrites> {
+  return paced(copiedParts(batch), new Pacer());
+}
+
+function* copiedParts(batch: PackableBatch): Generator<void, PackedWrites, void> {
+  const copies: Uint8Array[] = [];
+  for (const part of yield* batch.pack()) {
+    copies.push(new Uint8Array(part));
+    if (copies.length % partsPerStep === 0) yield;
+  }
+  return copies;
+}
+
+/** Returns undefined if the batch is huge. */
+function* ordinaryParts(
+  file: OpenFile,
+  batch: PackableBatch,
+): Generator<void, PackedWrites | undefined, void> {
+  const parts = yield* batch.pack();
+  const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+  if (bytes > scratchBytes) return undefined;
+  const count = countOf(batch);
+  const pages = count <= pagesMax ? count : yield* changedPages(file, parts, count);
+  return pages <= pagesMax ? parts : undefined;
 }
 
 function countOf(batch: LongBatch): number {
@@ -65,17 +84,6 @@ async function paced<Result>(steps: Iterator<void, Result>, pacer: Pacer): Promi
   }
 }
 
-async function isHuge(
-  file: OpenFile,
-  parts: PackedWrites,
-  count: number,
-  pacer: Pacer,
-): Promise<boolean> {
-  const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-  if (bytes > scratchBytes) return true;
-  return count > pagesMax && (await paced(changedPages(file, parts, count), pacer)) > pagesMax;
-}
-
 /**
  * An estimate from the stored rows between consecutive writes. Writes with half a page of rows between
  * them change one page for every two, and those with a page or more change one each.
@@ -84,17 +92,18 @@ function* changedPages(
   file: OpenFile,
   parts: PackedWrites,
   count: number,
-): Generator<void, number> {
+): Generator<void, number, void> {
   const stride = Math.floor(count / samples);
   let pages = 0;
   let index = 0;
+  let taken = 0;
   for (const part of parts) {
     for (let at = 0; at < part.length; at = packedEnd(part, at)) {
       const next = packedEnd(part, at);
       if (++index % stride !== 0 || next === part.length) continue;
       const rows = countKeys(file.database, keyAt(part, at), keyAt(part, next), rowsPerPage);
       pages += (stride * rows) / rowsPerPage;
-      if (index % (stride * samplesPerStep) === 0) yield;
+      if (++taken % samplesPerStep === 0) yield;
     }
   }
   return pages;

@@ -35,11 +35,16 @@ export class MissedWrites {
     for (const { key, value } of batch ?? []) this.#bytes += key.length + (value?.length ?? 0);
   }
 
-  /** Copies the parts, because their buffers are reused once the store has them. */
-  addPacked(parts: PackedWrites): void {
-    const copies = parts.map((part) => new Uint8Array(part));
-    this.#writes.push((writer) => writer.writePacked(copies));
-    for (const { length } of copies) this.#bytes += length;
+  /** Takes the write's place in the order now, although it is still being packed. */
+  addPacked(packing: Promise<PackedWrites>): void {
+    this.#writes.push(async (writer) => writer.writePacked(await packing));
+    packing.then(
+      (parts) => {
+        for (const { length } of parts) this.#bytes += length;
+      },
+      // The store's own write reports the error, and so does the copy's.
+      () => {},
+    );
   }
 
   /** Whether the backlog is so large that further writes should wait. */

@@ -33,7 +33,7 @@ import { diskError } from '../system-errors.ts';
 import { checkFile } from './check-file.ts';
 import { replaceClosed } from './closed-replacement.ts';
 import { dataFileName as fileName, loadLmdb } from './database.ts';
-import { packedAtOnce, writeFlush } from './flush.ts';
+import { canPack, packedCopy, writeFlush } from './flush.ts';
 import { endLongBatch } from './long-batch.ts';
 import { endedError, OpenFile } from './open-file.ts';
 import { Scrubbing } from './scrubbing.ts';
@@ -144,7 +144,7 @@ class LmdbStore implements OrderedStore {
 
   writeLong(batch: LongBatch, done: Done, mayPause = (): boolean => false): void {
     if (this.#rejectIfClosed(done)) return;
-    if (this.#shrinking.length > 0) return this.#writeAtOnce(batch, done);
+    if (this.#shrinking.length > 0) return this.#writeWhole(batch, done);
     this.#inOrder(() => {
       const isLast = (): boolean => this.#closed !== undefined && this.#isDoneAfter(1);
       const pacer = new Pacer(
@@ -156,13 +156,13 @@ class LmdbStore implements OrderedStore {
   }
 
   /** For defragmentation, whose copy must record the whole batch to catch up. */
-  #writeAtOnce(batch: LongBatch, done: Done): void {
-    const parts = packedAtOnce(this.#file, batch);
-    if (parts === undefined) return this.write([...batch], done);
+  #writeWhole(batch: LongBatch, done: Done): void {
+    if (!canPack(this.#file, batch)) return this.write([...batch], done);
     this.#inOrder(() => {
+      const parts = packedCopy(batch);
       this.#note((missed) => missed.addPacked(parts));
-      const written = this.#afterLong(() => this.#file.writer.writePacked(parts));
-      this.#settle('writing to', written, done);
+      this.#long = this.#afterLong(async () => this.#file.writer.writePacked(await parts));
+      this.#settle('writing to', this.#long, done);
     });
   }
 
