@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { commitOnThreads } from '../../../test/ports/commit-threads.ts';
-import { act, ask, untilReal } from '../../../test/ports/harness.ts';
+import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import type { OrderedStore } from '../../ports/store.ts';
-import { LayerBatch } from '../../storage/layer-writes.ts';
+import { LayerBatch, unpacked } from '../../storage/layer-writes.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { Run } from '../../storage/run.ts';
 import { WriteTable } from '../../storage/write-table.ts';
@@ -15,6 +15,7 @@ import { Pacer } from '../process/pacer.ts';
 import { writeFlush } from './flush.ts';
 import type { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';
+import { StoreCopy } from './store-copy.ts';
 
 const world = { until: untilReal };
 const keyOf = (at: number, prefix = 1) => Uint8Array.of(prefix, at >> 16, at >> 8, at);
@@ -213,5 +214,62 @@ test('a flush during defragmentation is packed over several turns, before later 
   expect(await shareOfOneTurn(written, () => mock.calls.length)).toBeLessThan(0.6);
   await Promise.all([later, shrunk]);
   expect([7, 9_999].map((at) => raw.get(keyOf(at))?.[3])).toEqual([2, 1]);
+  await close();
+});
+
+test('flushes wait once the defragmented copy has missed 64 MiB', async () => {
+  commitOnThreads();
+  const { raw, close } = await opened(folder());
+  let resume = (): void => {};
+  const { catchUp } = StoreCopy.prototype;
+  const stalled = vi.spyOn(StoreCopy.prototype, 'catchUp');
+  stalled.mockImplementationOnce(async function (this: StoreCopy, missed) {
+    await new Promise<void>((resolve) => (resume = resolve));
+    return catchUp.call(this, missed);
+  });
+  const shrunk = act(world, (done) => raw.shrink!(done));
+  await untilReal(() => stalled.mock.calls.length > 0);
+  const packs = vi.spyOn(LayerBatch.prototype, 'pack');
+  const write14Mib = (value: number) => {
+    const run = new Run();
+    for (let at = 0; at < 14; at++) run.add(keyOf(at), new Uint8Array(2 ** 20).fill(value));
+    return act(world, (done) => raw.writeLong!(new LayerBatch([run]), done));
+  };
+  for (const value of [1, 2, 3, 4, 5]) await write14Mib(value);
+  const held = write14Mib(6);
+  await nextTurn();
+  expect(packs).toHaveBeenCalledTimes(5);
+  resume();
+  await Promise.all([held, shrunk]);
+  expect(raw.get(keyOf(13))?.[0]).toBe(6);
+  await close();
+});
+
+test('a flush that fails before it begins has stopped reading its batch', async () => {
+  commitOnThreads();
+  const { raw, close } = await opened(folder());
+  const table = new WriteTable();
+  for (let at = 0; at < 40_000; at++) table.set(keyOf(at), keyOf(1));
+  const batch = new LayerBatch([table.snapshot()]);
+  // The disk fills once a sliced batch is staged, so its recovery fails too.
+  vi.restoreAllMocks();
+  const { keepForm } = RecordWriter.prototype;
+  const writes = vi.spyOn(RecordWriter.prototype, 'write');
+  vi.spyOn(RecordWriter.prototype, 'keepForm').mockImplementation(async function (
+    this: RecordWriter,
+    ...args
+  ) {
+    await keepForm.apply(this, args);
+    writes.mockRejectedValue(Object.assign(new Error('No space left on device'), { code: 28 }));
+  });
+  await failure(world, (done) => raw.writeLong!(unpacked(batch), done));
+
+  const shrunk = failure(world, (done) => raw.shrink!(done));
+  const { mock } = vi.spyOn(Run.prototype, 'add');
+  const packedWhenDone = await new Promise((resolve) =>
+    raw.writeLong!(batch, (error) => resolve([error?.code, mock.calls.length])),
+  );
+  expect(packedWhenDone).toEqual(['disk-full', 40_000]);
+  await shrunk;
   await close();
 });

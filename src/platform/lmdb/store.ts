@@ -136,7 +136,7 @@ class LmdbStore implements OrderedStore {
       assert(key.length > 0 && key.length <= storeKeyBytesMax, 'a key is too long, or empty');
     }
     this.#inOrder(() => {
-      this.#note((missed) => missed.add(batch));
+      this.#missed?.add(batch);
       const written = this.#afterLong(() => this.#file.writer.write(batch));
       this.#settle('writing to', written, done);
     });
@@ -160,8 +160,11 @@ class LmdbStore implements OrderedStore {
     if (!canPack(this.#file, batch)) return this.write([...batch], done);
     this.#inOrder(() => {
       const parts = packedCopy(batch);
-      this.#note((missed) => missed.addPacked(parts));
-      this.#long = this.#afterLong(async () => this.#file.writer.writePacked(await parts));
+      const packingEnded = Promise.allSettled([parts]);
+      this.#missed?.addPacked(parts);
+      const written = this.#afterLong(async () => this.#file.writer.writePacked(await parts));
+      // The caller may reuse the batch afterwards, even if the write failed before it began.
+      this.#long = written.finally(() => packingEnded);
       this.#settle('writing to', this.#long, done);
     });
   }
@@ -179,7 +182,7 @@ class LmdbStore implements OrderedStore {
     if (this.#rejectIfClosed(done)) return;
     const clear = (): Promise<unknown> => this.#file.writer.clear();
     this.#inOrder(() => {
-      this.#note((missed) => missed.add(undefined));
+      this.#missed?.add(undefined);
       if (this.#long !== undefined) this.#long = this.#long.then(clear, clear);
       this.#settle('clearing', this.#long ?? clear(), done);
     });
@@ -269,6 +272,7 @@ class LmdbStore implements OrderedStore {
   }
 
   #inOrder(begin: () => void): void {
+    if (this.#missed?.isFull === true) this.#held ??= [];
     if (this.#held === undefined) begin();
     else this.#held.push(begin);
   }
@@ -404,13 +408,6 @@ class LmdbStore implements OrderedStore {
     this.#missed = undefined;
     this.#release();
     await freed;
-  }
-
-  /** Records a write, so that the defragmented copy in progress can catch up. */
-  #note(add: (missed: MissedWrites) => void): void {
-    if (this.#missed === undefined) return;
-    add(this.#missed);
-    if (this.#missed.isFull) this.#held ??= [];
   }
 
   /** Resolves when no write is in flight. New writes wait for {@link #release}. */
