@@ -10,7 +10,7 @@ import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ClientStream } from '../../src/grpc/client.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './peer.ts';
-import { QuorateCluster } from './quorate-process.ts';
+import { QuorateCluster, reportingMemory } from './quorate-process.ts';
 
 const streamCount = 10;
 const watchesEach = 1000;
@@ -23,7 +23,7 @@ let cluster: QuorateCluster;
 let peer: Peer;
 
 beforeAll(async () => {
-  cluster = await QuorateCluster.start(1);
+  cluster = await QuorateCluster.start(1, [], reportingMemory);
   peer = await Peer.connect(cluster.members[0]!.port);
 });
 
@@ -133,7 +133,9 @@ test('ten thousand watches each receive only their own prefix, live and from his
 });
 
 test('a client that does not read costs no memory, and misses nothing', async () => {
-  const slow = await Peer.connect(cluster.members[0]!.port);
+  const server = cluster.members[0]!;
+  const beforeMiB = await server.liveMiB();
+  const slow = await Peer.connect(server.port);
   const watcher = new Watcher(slow, 0, 1);
   await until('the watch to be there', () => watcher.created === 1);
   watcher.stream.pause();
@@ -147,7 +149,11 @@ test('a client that does not read costs no memory, and misses nothing', async ()
   }
   // Of 100 MiB of events, only a small part may be in flight on the stream.
   expect(watcher.events).toBeLessThan(rounds * 50);
-  expect(memoryMiB()).toBeLessThan(400);
+  // The values are also in memory until the disk has them, and as garbage after that.
+  await until('the server to keep under half of the events', async () => {
+    const grownMiB = (await server.liveMiB()) - beforeMiB;
+    return grownMiB < 50;
+  });
   watcher.stream.resume();
   await until('it to have heard', () => watcher.events === rounds * 50);
   expect(watcher.heard.get(0)).toHaveLength(rounds * 50);

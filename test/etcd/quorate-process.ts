@@ -9,16 +9,36 @@ import { newDirectory } from './etcd-process.ts';
 
 const programPath = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 
+/** Makes a process print the memory of its reachable objects and buffers on SIGUSR2. */
+const memoryReport = `process.on('SIGUSR2', () => {
+  gc();
+  gc();
+  const { heapUsed, external } = process.memoryUsage();
+  console.error('live bytes: ' + (heapUsed + external) + ';');
+})`;
+export const reportingMemory = [
+  '--expose-gc',
+  '--import',
+  `data:text/javascript,${encodeURIComponent(memoryReport)}`,
+];
+
 export class QuorateProcess {
   readonly name: string;
   readonly endpoint: string;
   readonly args: readonly string[];
+  readonly #nodeFlags: readonly string[];
   #child: ChildProcess;
   #log = '';
   /** Resolves once the process has ended and its output is complete. */
   #closed: Promise<unknown> = Promise.resolve();
 
-  constructor(name: string, endpoint: string, args: readonly string[]) {
+  constructor(
+    name: string,
+    endpoint: string,
+    args: readonly string[],
+    nodeFlags: readonly string[] = [],
+  ) {
+    this.#nodeFlags = nodeFlags;
     this.name = name;
     this.endpoint = endpoint;
     this.args = args;
@@ -50,6 +70,15 @@ export class QuorateProcess {
     return this;
   }
 
+  /** The memory in use after a garbage collection. It needs {@link reportingMemory}, and clears the log. */
+  async liveMiB(): Promise<number> {
+    const report = () => /live bytes: (\d+);/.exec(this.#log);
+    this.#log = '';
+    this.#child.kill('SIGUSR2');
+    await until(`${this.name} to report its memory`, () => report() !== null);
+    return Number(report()![1]) / 2 ** 20;
+  }
+
   /** Restarts the process with the same command line. */
   restart(): Promise<this> {
     this.#log = '';
@@ -65,7 +94,7 @@ export class QuorateProcess {
 
   #spawn(): ChildProcess {
     const env = { PATH: process.env.PATH };
-    const args = [...v8Flags, programPath, 'serve', ...this.args];
+    const args = [...v8Flags, ...this.#nodeFlags, programPath, 'serve', ...this.args];
     const child = spawn(process.execPath, args, { env });
     for (const stream of [child.stdout!, child.stderr!]) {
       stream.on('data', (bytes: Buffer) => {
@@ -83,9 +112,15 @@ export class QuorateCluster {
   readonly directory = newDirectory();
   readonly #peers: string[] = [];
   #electionFlags: readonly string[] = [];
+  #nodeFlags: readonly string[] = [];
 
-  static async start(count: number, flags: readonly string[] = []): Promise<QuorateCluster> {
+  static async start(
+    count: number,
+    flags: readonly string[] = [],
+    nodeFlags: readonly string[] = [],
+  ): Promise<QuorateCluster> {
     const cluster = new QuorateCluster();
+    cluster.#nodeFlags = nodeFlags;
     cluster.#electionFlags = flags.filter((flag) => flag.startsWith('--election-timeout='));
     const ports = await freePorts(2 * count);
     const scheme = flags.includes('--cert-file') ? 'https' : 'http';
@@ -142,12 +177,13 @@ export class QuorateCluster {
     const { client, peer, scheme, state, flags } = init;
     const clientUrl = `${scheme}://127.0.0.1:${client}`;
     const peerUrl = `http://127.0.0.1:${peer}`;
-    return new QuorateProcess(name, `127.0.0.1:${client}`, [
+    const args = [
       ...['--name', name, '--data-dir', join(this.directory, name)],
       ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
       ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
       ...['--initial-cluster', this.#peers.join(), '--initial-cluster-state', state],
       ...flags,
-    ]);
+    ];
+    return new QuorateProcess(name, `127.0.0.1:${client}`, args, this.#nodeFlags);
   }
 }
