@@ -11,7 +11,8 @@ import { LayeredStore } from '../../storage/layered-store.ts';
 import { Run } from '../../storage/run.ts';
 import { WriteTable } from '../../storage/write-table.ts';
 import { NodeStores } from '../files/node-stores.ts';
-import { Pacer } from '../process/pacer.ts';
+import { overdue, Pacer } from '../process/pacer.ts';
+import { sliceLimits } from '../process/slice-scheduler.ts';
 import { writeFlush } from './flush.ts';
 import type { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';
@@ -157,6 +158,16 @@ test('a flush is written in slices if its keys are scattered over many pages', a
   await close();
 });
 
+/** On a busy machine, an overdue job would otherwise catch up with several slices per turn. */
+function neverOverdue(): void {
+  const [{ overdueAfterMs }, { afterMs }] = [sliceLimits, overdue];
+  sliceLimits.overdueAfterMs = overdue.afterMs = Number.POSITIVE_INFINITY;
+  onTestFinished(() => {
+    sliceLimits.overdueAfterMs = overdueAfterMs;
+    overdue.afterMs = afterMs;
+  });
+}
+
 /** The largest share of the work that a single turn of the event loop did. */
 async function shareOfOneTurn(running: Promise<unknown>, workSoFar: () => number): Promise<number> {
   let isRunning = true;
@@ -174,6 +185,7 @@ async function shareOfOneTurn(running: Promise<unknown>, workSoFar: () => number
 }
 
 test('the pages of a large flush are estimated over several turns', async () => {
+  neverOverdue();
   const run = new Run();
   for (let at = 0; at < 30_000; at++) run.add(keyOf(at), keyOf(at));
   const database = { getKeys: vi.fn(() => []) };
@@ -185,6 +197,7 @@ test('the pages of a large flush are estimated over several turns', async () => 
 });
 
 test('a large flush is copied to the I/O thread over several turns, in one transaction', async () => {
+  neverOverdue();
   commitOnThreads();
   const { store, flush, close } = await opened(folder());
   const count = 1_000;
@@ -200,6 +213,7 @@ test('a large flush is copied to the I/O thread over several turns, in one trans
 });
 
 test('a flush during defragmentation is packed over several turns, before later writes', async () => {
+  neverOverdue();
   commitOnThreads();
   const { raw, store, flush, close } = await opened(folder());
   for (let at = 0; at < 200; at++) store.put(keyOf(at, 2), new Uint8Array(100_000));
