@@ -5,6 +5,7 @@ import { shortened } from '../../base/quoting.ts';
 
 const dayMs = 86_400_000;
 const explicitOffset = /(Z|[+-]\d\d:?\d\d)$/i;
+const leadingDay = /(?<=^\s*)([+-]\d{6}|\d{4})-\d\d-\d\d/;
 const messageCharactersMax = 500;
 const wildcardHour = /^([*?]|0?0-23)(\/\d+)?$/;
 
@@ -28,7 +29,7 @@ export class Timetable {
     this.timeZone = timeZone;
     try {
       const text = pattern instanceof Date ? pattern.toISOString() : pattern;
-      this.#cron = new Cron(text, { utcOffset: 0, paused: true });
+      this.#cron = new Cron(withDayRolledOver(text), { utcOffset: 0, paused: true });
       this.pattern = this.#cron.getPattern() ?? text;
       this.#zone = timeZone === 'UTC' ? undefined : offsetFormatOf(timeZone);
       const dateMs = this.#cron.getOnce()?.getTime();
@@ -68,7 +69,7 @@ export class Timetable {
 
   /** The first instant after `afterMs` at which the zone's clock shows a matching time. */
   #nextShown(afterMs: number): number | undefined {
-    for (let fromMs = afterMs; ; ) {
+    for (let fromMs = afterMs; ;) {
       const offset = this.#offsetAt(fromMs + 1);
       const localMs = this.#nextLocal(fromMs + offset);
       const dueMs = (localMs ?? Infinity) - offset;
@@ -105,6 +106,14 @@ export class Timetable {
     if (!match) return 0;
     return (match[1] === '+' ? 1 : -1) * (Number(match[2]) * 60 + Number(match[3])) * 60_000;
   }
+}
+
+/** Croner rejects a date such as February 30. Stored schedules may have one, which means March 2. */
+function withDayRolledOver(text: string): string {
+  return text.replace(leadingDay, (day) => {
+    const ms = Date.parse(`${day}T00:00Z`);
+    return Number.isNaN(ms) ? day : new Date(ms).toISOString().split('T')[0]!;
+  });
 }
 
 /** Parsing a pattern costs more than finding its next time, and loading a time zone costs still more. */

@@ -20,6 +20,16 @@ it.each([
   expect(nextTimeOf(pattern, zone, before)).toBe(time);
 });
 
+it.each([
+  ['2030-02-30T09:00:00', '2030-03-02T03:30:00Z'],
+  ['2030-04-31 09:00', '2030-05-01T03:30:00Z'],
+  ['2030-02-29T23:30:00+02:00', '2030-03-01T21:30:00Z'],
+  ['2032-02-29T09:00:00Z', '2032-02-29T09:00:00Z'],
+])('a day beyond the end of its month rolls over, and only such a day: %s', (date, due) => {
+  const times = new Timetable(date, zone);
+  expect([times.pattern, times.next(0)]).toEqual([date, Date.parse(due)]);
+});
+
 it('a single date is due exactly once', () => {
   const times = new Timetable(new Date(before), zone);
   const atMs = Date.parse(before);
