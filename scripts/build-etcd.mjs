@@ -23,7 +23,7 @@ if (!existsSync(folder)) {
       timeout: buildMsMax,
     });
     if (status !== 0)
-      throw new Error('could not build etcd 3.7, which needs Go 1.26 or newer', { cause: error });
+      throw new Error('could not build etcd 3.7, which needs Go 1.27 or newer', { cause: error });
     // Another test file may have built it meanwhile.
     if (!existsSync(folder)) renameSync(partial, folder);
   } finally {

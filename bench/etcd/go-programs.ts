@@ -19,7 +19,7 @@ export function goProgram(name: 'server' | 'client'): string {
   if (error !== undefined || status !== 0) {
     const why = error === undefined ? stderr.trim() : 'Go is not installed';
     throw new Error(
-      `etcd's ${name} is built from source with Go 1.26 or newer, which failed: ${why}\n` +
+      `etcd's ${name} is built from source with Go 1.27 or newer, which failed: ${why}\n` +
         '`--alone` measures without etcd.',
     );
   }
