@@ -18,7 +18,7 @@ const peerPort = 2380;
 export function composeFile({
   name = 'quorate',
   members,
-  image = 'node:22-slim',
+  image = 'node:26-slim',
 }: Deployed): string {
   const names = Array.from({ length: members }, (_, at) => `${name}-${at + 1}`);
   const cluster = names.map((each) => `${each}=http://${each}:${peerPort}`).join();
@@ -167,7 +167,7 @@ ${spreadConstraint(name, { over: 'kubernetes.io/hostname' })}
 }
 
 /** A Dockerfile for the image that the StatefulSet runs. */
-export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
+export function dockerfile({ image = 'node:26-slim' }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 # If you install it from a tarball, keep that file beside package.json.
 ${installSteps(image, { files: 'package.json package-lock.json *.tgz' })}

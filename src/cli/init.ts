@@ -22,7 +22,7 @@ export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   g
   dockerfile             a Dockerfile for the StatefulSet's image; save it next to package.json
   --name NAME            cluster name (quorate); for systemd, the member name (default)
   --members 3            number of members
-  --image IMAGE          container image (compose: node:22-slim, kubernetes: quorate)
+  --image IMAGE          container image (compose: node:26-slim, kubernetes: quorate)
   --initial-cluster NAME=URL,…   for systemd: the peer URLs of all members
   --out FILE             write to a new file instead of stdout
   --json                 print JSON that contains the generated text

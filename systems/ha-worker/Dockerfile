@@ -1,10 +1,10 @@
 # Built from the root of the repository: docker build -f systems/ha-worker/Dockerfile .
-FROM node:20-slim AS build
+FROM node:26-slim AS build
 WORKDIR /quorate
 COPY . .
 RUN npm ci --ignore-scripts && npx tsc -p tsconfig.build.json && npm prune --omit=dev --ignore-scripts
 
-FROM node:20-slim
+FROM node:26-slim
 WORKDIR /quorate
 COPY --from=build /quorate/package.json ./
 COPY --from=build /quorate/node_modules ./node_modules
