@@ -80,13 +80,15 @@ const all = `${folders}/**/*.test.ts`;
 const left = tier === 'ci' ? [soak, release] : [soak, release, ci];
 const nodeMajor = Number.parseInt(process.versions.node, 10);
 /** Node exits on a flag that its V8 has dropped, so newer versions keep their defaults. */
-const tunesV8 = nodeMajor <= 24 && tier !== 'soak';
+const tunesV8 = nodeMajor <= 26 && tier !== 'soak';
 /** Node starts with a small heap, and collects garbage often while it grows. */
 const workerFlags = [
   '--min-semi-space-size=64',
   '--max-semi-space-size=64',
   '--initial-old-space-size=512',
 ];
+/** Vitest and fast-check need built-ins that Node 20 lacks. test/package runs some tests on it. */
+const polyfills = nodeMajor === 20 ? ['--require=core-js/stable'] : [];
 /**
  * Settings for tests that share processes. All property tests do, so only these load fast-check.
  */
@@ -128,7 +130,7 @@ const env = {
  * a new folder for each run, so nothing in it can be stale.
  */
 const { QUORATE_TEST_MODULES: modules } = process.env;
-const experimental = modules ? { fsModuleCache: true, fsModuleCachePath: modules } : {};
+const moduleCache = modules ? { fsModuleCache: true, fsModuleCachePath: modules } : {};
 /** Where scripts/test.mjs has compiled src/ for this run. Without it, vitest transforms src/. */
 const { QUORATE_TEST_SOURCES: compiled } = process.env;
 
@@ -178,10 +180,11 @@ export default defineConfig({
   test: {
     projects: projects(),
     pool: 'forks',
+    execArgv: polyfills,
     setupFiles: ['test/runner/byte-equality.ts'],
     sequence: { sequencer: SlowestFirst },
     env,
-    experimental,
+    ...moduleCache,
     server: { deps: { external: alreadyBuilt } },
     // More workers than cores, because tests wait for processes and clocks, and the long ones most.
     maxWorkers: tier === 'ci' ? 4 : 3,

@@ -46,7 +46,7 @@ async function sell(
   const beforeKib = heapKib();
   await sleep(100);
   const calls: Promise<unknown>[] = [];
-  for (const startMs = performance.now(); calls.length < durationMs / 10; ) {
+  for (const startMs = performance.now(); calls.length < durationMs / 10;) {
     const dueMs = startMs + 10 * calls.length;
     if (dueMs > performance.now()) await sleep(dueMs - performance.now());
     const cpuBefore = cpuMs();

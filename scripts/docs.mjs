@@ -9,8 +9,8 @@ import { npmCommand } from './set-up/install.mjs';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
 
-/** TypeDoc needs the compiler API of TypeScript 5, so both are installed apart from the project. */
-const tools = ['typedoc@0.28.20', 'typescript@5.9.3'];
+/** TypeDoc needs the compiler API of TypeScript 6, so both are installed apart from the project. */
+const tools = ['typedoc@0.28.20', 'typescript@6.0.3'];
 const cache = join(root, '.cache', 'docs');
 /** The folders of docs/, in reading order. */
 const manualSections = ['Guides', 'Recipes', 'Operations', 'Reference'];

@@ -3,8 +3,9 @@
  * exits with a non-zero code unless everything passed. See HACKING.md for the tiers.
  */
 import { readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
+import { testNodeProblem } from './set-up/node-version.mjs';
 import { root } from './set-up/root.mjs';
 import { SetUpError, setUp } from './set-up.mjs';
 import { suites } from './test-runner/suites.mjs';
@@ -17,9 +18,7 @@ const usage = `npm test [-- [PATTERN…] [--coverage] [--format] [--tier test|ci
   --format    check format and lint too, as npm run verify does
   --tier      test: the quick ones (default); ci: those and *.ci.test.ts;
               release: the packaging tests; soak: the longest
-  --minutes   how long a soak goes on (default 10)
-
-With --tier ci and no PATTERN, QUORATE_LONG_TESTS_NODE names another Node program for *.ci.test.ts.`;
+  --minutes   how long a soak goes on (default 10)`;
 
 /** @returns {import('./test-runner/suites.mjs').RunOptions} */
 function readOptions() {
@@ -43,9 +42,7 @@ function readOptions() {
   const minutes = Number(values.minutes);
   if (!(minutes > 0 && minutes <= 7 * 24 * 60)) throw new Error('--minutes: 0 … 10080, above 0');
   const { coverage, format } = values;
-  const node = process.env.QUORATE_LONG_TESTS_NODE;
-  const longTests = node ? { longTestsNode: resolve(node) } : {};
-  return { tier, minutes, patterns: positionals, coverage, format, ...longTests };
+  return { tier, minutes, patterns: positionals, coverage, format };
 }
 
 /** @type {import('./test-runner/suites.mjs').RunOptions} */
@@ -63,6 +60,8 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.e
 /** @type {import('./test-runner/verdict.mjs').SuiteResult[]} */
 const results = [];
 try {
+  const problem = testNodeProblem(root, process.versions.node);
+  if (problem !== undefined) throw new SetUpError(problem);
   await setUp();
   for (const suite of suites(options)) {
     console.log(`── ${suite.name}`);

@@ -55,7 +55,7 @@ async function drive(operation: () => Promise<unknown>, load: Load): Promise<Wor
   const startMs = performance.now();
   const endMs = startMs + seconds * 1000;
   const lane = async (): Promise<void> => {
-    for (let beginMs = performance.now(); beginMs < endMs && started < countMax; ) {
+    for (let beginMs = performance.now(); beginMs < endMs && started < countMax;) {
       started++;
       await operation();
       const nowMs = performance.now();

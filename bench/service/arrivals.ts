@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 export async function arrivals(perSecond: number, durationMs: number, start: () => void) {
   const startMs = performance.now();
-  for (let dueMs = startMs; dueMs < startMs + durationMs; ) {
+  for (let dueMs = startMs; dueMs < startMs + durationMs;) {
     const waitMs = dueMs - performance.now();
     if (waitMs > 0) await sleep(waitMs);
     start();

@@ -20,7 +20,7 @@ await build({
   platform: 'node',
   tsconfig: false,
   external: (id, importer) => importer !== undefined && /^[@a-z][\w-]/.test(id),
-  transform: { target: 'node20' },
+  transform: { target: 'node26' },
   output: { file: 'bundle.mjs', codeSplitting: false },
 });
 writeFileSync('bundle.test.mjs', "import './bundle.mjs';");

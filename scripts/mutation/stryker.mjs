@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { root } from '../set-up/root.mjs';
 
-const version = '9.6.1';
+const version = '10.3.0';
 export const strykerFolder = join(root, '.cache', 'stryker');
 
 const entryOf = (/** @type {string} */ name) =>

@@ -18,6 +18,18 @@ export function nodeVersionProblem(root, version) {
 }
 
 /**
+ * The test tools need a newer Node than the package does.
+ * @param {string} root
+ * @param {string} version of the running Node
+ * @returns {string | undefined} an error message, or undefined if the tests can run
+ */
+export function testNodeProblem(root, version) {
+  const least = readFileSync(join(root, '.node-version'), 'utf8').trim();
+  if (!isOlder(version, least)) return undefined;
+  return `Quorate's tests need Node ${least} or newer; this is Node ${version}. See https://nodejs.org/.`;
+}
+
+/**
  * @param {string} version
  * @param {string} least
  */

@@ -7,13 +7,13 @@ const outputCharactersMax = 64 * 1024;
 
 /**
  * @param {string[]} args Node's arguments: a script and its arguments
- * @param {{ timeLimitMs: number, node?: string, environment?: Record<string, string> }} options
+ * @param {{ timeLimitMs: number, environment?: Record<string, string> }} options
  * @returns {Promise<{ output: string, exitCode: number | undefined, ending: string }>} `output` is
  *   the tail of its stdout, and `ending` describes how it exited
  */
-export function runProgram(args, { timeLimitMs, node = process.execPath, environment = {} }) {
+export function runProgram(args, { timeLimitMs, environment = {} }) {
   return new Promise((resolve) => {
-    const child = spawn(node, args, {
+    const child = spawn(process.execPath, args, {
       cwd: root,
       env: { ...process.env, ...environment },
       stdio: ['ignore', 'pipe', 'inherit'],

@@ -1,7 +1,7 @@
 /** The test suites. Each has a name and a function that runs it and returns its results. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { builtPath, programs } from '../programs.mjs';
 import { compilerEnvironment, compilerFlags } from '../set-up/compiler.mjs';
@@ -18,7 +18,6 @@ import { resultOfProgram } from './sum-line.mjs';
  * @property {boolean} coverage
  * @property {number} minutes how long each soak test may take
  * @property {boolean} format whether format and lint are checked too
- * @property {string} [longTestsNode] another Node program, which runs the CI tier's long tests
  *
  * @typedef {import('./verdict.mjs').SuiteResult} SuiteResult
  * @typedef {{ name: string, run: () => Promise<SuiteResult> }} Suite
@@ -78,34 +77,29 @@ export function suites(options) {
  * @returns {Suite[]}
  */
 function vitestSuites(options, paths) {
-  const { tier, longTestsNode } = options;
-  if (tier !== 'ci' || longTestsNode === undefined || options.coverage || paths.length > 0) {
+  const isWholeCiTier = options.tier === 'ci' && paths.length === 0;
+  if (!isWholeCiTier || options.coverage) {
     return [{ name: 'tests', run: () => runVitest('tests', options, paths) }];
   }
   return [
     { name: 'tests', run: () => runVitest('tests', { ...options, tier: 'test' }, []) },
-    { name: 'long tests', run: () => runLongTests(options, longTestsNode) },
+    { name: 'long tests', run: () => runLongTests(options) },
   ];
 }
 
 /**
- * Runs the CI tier's own tests, and the programs that they start, with the given Node. Their
- * temporary files are in memory if possible. Tests of disk failures mount their own ext4.
+ * Runs the CI tier's own tests. Their temporary files are in memory if possible. Tests of disk
+ * failures mount their own ext4.
  * @param {RunOptions} options
- * @param {string} node
  */
-async function runLongTests(options, node) {
+async function runLongTests(options) {
   const folder = mkdtempSync(join(memoryFolder() ?? tmpdir(), 'quorate-'));
   const remove = () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   // An interrupted run must not leave gigabytes in memory.
   process.once('exit', remove);
-  const environment = {
-    PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
-    TMPDIR: folder,
-    NODE_COMPILE_CACHE: join(folder, 'compiled'),
-  };
+  const environment = { TMPDIR: folder, NODE_COMPILE_CACHE: join(folder, 'compiled') };
   try {
-    return await runVitest('long tests', options, ['.ci.test.ts'], { node, folder, environment });
+    return await runVitest('long tests', options, ['.ci.test.ts'], { folder, environment });
   } finally {
     remove();
     process.off('exit', remove);
@@ -116,12 +110,12 @@ async function runLongTests(options, node) {
  * @param {string} suite
  * @param {RunOptions} options
  * @param {string[]} paths path substrings that select test files; empty selects the entire tier
- * @param {{ node?: string, folder?: string, environment?: Record<string, string> }} [how] the Node
- *   program, the parent of the run's folder, and further environment variables
+ * @param {{ folder?: string, environment?: Record<string, string> }} [how] the parent of the run's
+ *   folder, and further environment variables
  * @returns {Promise<SuiteResult>}
  */
 async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
-  const { node = process.execPath, folder: parent = join(root, '.cache'), environment } = how;
+  const { folder: parent = join(root, '.cache'), environment } = how;
   mkdirSync(parent, { recursive: true });
   const folder = mkdtempSync(join(parent, 'test-results-'));
   const resultsPath = join(folder, 'results.json');
@@ -140,7 +134,6 @@ async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
       ],
       {
         timeLimitMs: tier === 'soak' ? soakLimitMs(minutes) : timeLimitMs[tier],
-        node,
         environment: {
           ...environment,
           QUORATE_TIER: tier,

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ByteReader, ByteWriter, numberBytes } from './binary.ts';
 
-it('round-trips integers in their shortest encoding', () => {
+it('round-trips integers in their shortest encoding', async () => {
   const number = fc.oneof(fc.nat(), fc.maxSafeNat(), fc.constantFrom(127, 128, 2 ** 53 - 1));
-  fc.assert(
+  await fc.assert(
     fc.property(number, (value) => {
       const written = new ByteWriter(1).number(value).finish();
       expect(written.length).toBe(numberBytes(value));

@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteSlab } from './byte-slab.ts';
 
-test('allocations are zeroed, have the requested length and do not overlap', () => {
-  fc.assert(
+test('allocations are zeroed, have the requested length and do not overlap', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 20_000 }), { maxLength: 60 }), (lengths) => {
       const slab = new ByteSlab();
       const taken = lengths.map((length, at) => {

@@ -2,7 +2,7 @@
 
 /** Returns a negative number, 0 or a positive number if `a` sorts before, equal to or after `b`. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const shared = a.length < b.length ? a.length : b.length;
+  const shared = Math.min(a.length, b.length);
   for (let at = 0; at < shared; at++) {
     const difference = a[at]! - b[at]!;
     if (difference !== 0) return difference;

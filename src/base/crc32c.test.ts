@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { crc32c } from './crc32c.ts';
 
@@ -25,8 +25,8 @@ describe('CRC32C', () => {
     expect(crc32c(bytes)).toBe(expected);
   });
 
-  test('agrees with the definition for any bytes', () => {
-    fc.assert(
+  test('agrees with the definition for any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(crc32c(bytes)).toBe(crc32cByBits(bytes));
       }),
@@ -44,8 +44,8 @@ describe('CRC32C', () => {
     }
   });
 
-  test('checksums any byte range, either in one call or continued from the checksum of its first half', () => {
-    fc.assert(
+  test('checksums any byte range, either in one call or continued from the checksum of its first half', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(), fc.nat(), (bytes, x, y) => {
         const start = x % (bytes.length + 1);
         const end = start + (y % (bytes.length - start + 1));

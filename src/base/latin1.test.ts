@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { latin1 } from './latin1.ts';
 
-test('maps each byte to the character with that code', () => {
-  fc.assert(
+test('maps each byte to the character with that code', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 50 }), fc.nat(50), fc.nat(50), (bytes, a, b) => {
       const from = Math.min(a, b, bytes.length);
       const to = Math.min(Math.max(a, b), bytes.length);

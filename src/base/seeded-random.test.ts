@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from './seeded-random.ts';
 
@@ -9,8 +9,8 @@ function draw(random: SeededRandom, count: number): number[] {
 }
 
 describe('SeededRandom', () => {
-  it('gives the same sequence for the same seed', () => {
-    fc.assert(
+  it('gives the same sequence for the same seed', async () => {
+    await fc.assert(
       fc.property(seeds, (seed) => {
         expect(draw(new SeededRandom(seed), 20)).toEqual(draw(new SeededRandom(seed), 20));
       }),
@@ -24,8 +24,8 @@ describe('SeededRandom', () => {
     expect(new Set(sequences).size).toBe(sequences.length);
   });
 
-  it('stays within its bounds', () => {
-    fc.assert(
+  it('stays within its bounds', async () => {
+    await fc.assert(
       fc.property(seeds, fc.integer({ min: 1, max: 2 ** 40 }), (seed, limit) => {
         const random = new SeededRandom(seed);
         for (const word of draw(random, 10)) expect(word).toBe(word >>> 0);

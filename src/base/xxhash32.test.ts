@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FreeablePool } from './freeable-bytes.ts';
 import { viewOf, xxhash32, xxhash32Of, xxhash32OfResizable } from './xxhash32.ts';
@@ -15,8 +15,8 @@ test.each([
   expect(xxhash32Of(bytes(text))).toBe(hash);
 });
 
-test('hashes only the bytes between start and end, at any offset', () => {
-  fc.assert(
+test('hashes only the bytes between start and end, at any offset', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 80 }),
       fc.nat(9),
@@ -31,8 +31,8 @@ test('hashes only the bytes between start and end, at any offset', () => {
   );
 });
 
-test('a flipped bit changes the hash', () => {
-  fc.assert(
+test('a flipped bit changes the hash', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), fc.nat(), (content, at) => {
       const damaged = Uint8Array.from(content);
       damaged[(at >>> 3) % content.length]! ^= 1 << (at & 7);

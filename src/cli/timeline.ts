@@ -67,7 +67,7 @@ class Demo {
    * idle.
    */
   #exchange(): void {
-    for (let busy = true; busy; ) {
+    for (let busy = true; busy;) {
       busy = false;
       const outgoing: Message[] = [];
       for (const [id, member] of this.#members) {

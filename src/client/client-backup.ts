@@ -47,7 +47,7 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
 
   /** @throws QuorateError if the member aborts the backup or does not respond */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const call: BackupCall = { type: 'next', name: this.#name, offset };
       const answer = await send(this.#requests, this.#options, call);
       offset += answer.length - 1;

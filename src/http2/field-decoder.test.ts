@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
 import { FieldDecoder } from './field-decoder.ts';
@@ -74,8 +74,8 @@ test.each([
   );
 });
 
-test('arbitrary input is either decoded or rejected cleanly', () => {
-  fc.assert(
+test('arbitrary input is either decoded or rejected cleanly', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), (blocks) => {
       const decoder = new FieldDecoder(4096);
       try {
@@ -88,10 +88,10 @@ test('arbitrary input is either decoded or rejected cleanly', () => {
   );
 });
 
-test('round-trips encoded fields', () => {
+test('round-trips encoded fields', async () => {
   const text = fc.stringMatching(/^[!-~]{0,300}$/);
   const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(name, text), fc.constantFrom(200, 204, 431, 503), (given, status) => {
       const { connection: _, upgrade: __, ...headers } = given;
       const { fields } = new FieldDecoder(2 ** 20).decode(encodeFields(status, headers));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HeaderCache } from './header-cache.ts';
 import { requestHead } from './request-head.ts';
@@ -11,13 +11,13 @@ const post = (path: string, more: readonly Field[] = []): Field[] => [
   ...more,
 ];
 
-test("a request's headers do not depend on earlier requests", () => {
+test("a request's headers do not depend on earlier requests", async () => {
   const field = fc.record({
     name: fc.constantFrom('grpc-timeout', 'grpc-timeout', 'token', 'content-length', '__proto__'),
     value: fc.constantFrom('1', '2', '5S', ' 1'),
   });
   const request = fc.tuple(fc.constantFrom('/a', '/b'), fc.array(field, { maxLength: 2 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { minLength: 60, maxLength: 100 }), (requests) => {
       const heads = new HeaderCache();
       const all = requests.map(([path, more]) => post(path, more));

@@ -5,7 +5,7 @@
  *
  * Length: one table of rules, a line each.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { httpLimitDefaults } from '../ports/http.ts';
 import { listenerStreamsMax } from './abuse.ts';
@@ -84,7 +84,7 @@ class Client {
   replies(): string[] {
     const all = Buffer.concat(this.connection.take());
     const found: string[] = [];
-    for (let at = 0; at < all.length; ) {
+    for (let at = 0; at < all.length;) {
       const length = all.readUIntBE(at, 3);
       const [type, stream] = [all[at + 3]!, readUint31(all, at + 5)];
       const payload = all.subarray(at + 9, at + 9 + length);
@@ -563,7 +563,7 @@ describe('requests and responses', () => {
   });
 });
 
-test('arbitrary input in arbitrary chunks produces only well-formed frames', () => {
+test('arbitrary input in arbitrary chunks produces only well-formed frames', async () => {
   const frame = fc.record({
     type: fc.nat(10),
     flags: fc.constantFrom(0, 1, 4, 5, 8, 0x20, 0x2d),
@@ -573,7 +573,7 @@ test('arbitrary input in arbitrary chunks produces only well-formed frames', () 
       fc.uint8Array({ maxLength: 12 }).map((of) => Buffer.from(of).toString('hex')),
     ),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(frame, { maxLength: 30 }), (frames) => {
       const client = new Client().greet();
       client.onExchange = (stream) => {

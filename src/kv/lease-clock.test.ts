@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LeaseClock } from './lease-clock.ts';
 
 describe('LeaseClock', () => {
-  it('expires every lease, never early, under any sequence of renewals', () => {
+  it('expires every lease, never early, under any sequence of renewals', async () => {
     const acts = fc.array(
       fc.record({
         passMs: fc.nat(2500),
@@ -12,7 +12,7 @@ describe('LeaseClock', () => {
       }),
       { maxLength: 60 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(acts, (steps) => {
         const clock = new LeaseClock();
         const ends = new Map<bigint, number>();

@@ -52,7 +52,7 @@ export class LongReads {
   async #inSteps<Response>(long: LongRead<Response>, check: () => void): Promise<Response> {
     this.#count++;
     try {
-      for (let hasMore = long.step(stepKeys); hasMore; ) {
+      for (let hasMore = long.step(stepKeys); hasMore;) {
         await sleep(this.#clock, 0);
         hasMore = await this.#scans.run(() => {
           check();

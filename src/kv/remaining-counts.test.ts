@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { apply, fresh } from '../../test/mvcc/actions.ts';
 import { all, del, put } from '../../test/mvcc/requests.ts';
 import { RemainingCounts } from './remaining-counts.ts';
 
-test('knows the count of the next page of a plain listing, and of no other', () => {
+test('knows the count of the next page of a plain listing, and of no other', async () => {
   const model = fresh();
   for (let at = 0; at < 90; at++) apply(model, put(`k${at % 40}`), del(`k${(7 * at) % 60}`));
   const options = fc.record({
@@ -14,7 +14,7 @@ test('knows the count of the next page of a plain listing, and of no other', () 
     sortTarget: fc.constantFrom('key', 'mod'),
     minModRevision: fc.constantFrom(0, 5),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(options, (fields) => {
       const counts = new RemainingCounts();
       const request = all(fields);

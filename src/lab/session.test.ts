@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
 import { type Act, decodeLink, encodeLink, type SessionLink, type TimedAction } from './session.ts';
@@ -34,8 +34,8 @@ const place: fc.Arbitrary<SessionLink> = fc.record(
   { requiredKeys: ['kind', 'seed', 'members', 'actions'] },
 );
 
-it('round-trips the state of a session through a URL', () => {
-  fc.assert(
+it('round-trips the state of a session through a URL', async () => {
+  await fc.assert(
     fc.property(place, (there) => {
       const { hash } = new URL(`file:///lab.html#${encodeLink(there)}`);
       expect(decodeLink(hash)).toEqual(there);
@@ -43,7 +43,7 @@ it('round-trips the state of a session through a URL', () => {
   );
 });
 
-it('arbitrary text either decodes to a session that round-trips through a URL, or fails with link-damaged', () => {
+it('arbitrary text either decodes to a session that round-trips through a URL, or fails with link-damaged', async () => {
   const pieces = [
     'lab=raft',
     '&',
@@ -57,7 +57,7 @@ it('arbitrary text either decodes to a session that round-trips through a URL, o
     '<b>',
     'x',
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 12 }), (all) => {
       const link = all.join('');
       try {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PageTree, type TreeRange, type TreeView } from '../base/page-tree.ts';
 import { sortedTable } from '../storage/sorted-table.ts';
@@ -21,12 +21,12 @@ const step = fc.oneof(
 );
 
 /** Compares a tree and its snapshots with a Map. `key` must preserve the order of numbers. */
-function checkAgainstModel<K, Missing>(
+async function checkAgainstModel<K, Missing>(
   create: () => PageTree<K, number, Missing>,
   missing: Missing,
   key: (of: number) => K,
   number: (of: K) => number,
-): void {
+): Promise<void> {
   type View = TreeView<K, number, Missing>;
   type Entries = [number, number][];
   const sorted = (model: Map<number, number>): Entries => [...model].sort(([a], [b]) => a - b);
@@ -50,7 +50,7 @@ function checkAgainstModel<K, Missing>(
     }
   }
 
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 400, size: 'max' }),
       place,
@@ -107,16 +107,16 @@ function checkAgainstModel<K, Missing>(
 }
 
 describe('a page tree behaves as a sorted map whose snapshots do not change', () => {
-  test('with collection keys', () => {
-    checkAgainstModel<Key, typeof absent>(keyTree, absent, Number, Number);
+  test('with collection keys', async () => {
+    await checkAgainstModel<Key, typeof absent>(keyTree, absent, Number, Number);
   });
 
-  test('with byte keys', () => {
+  test('with byte keys', async () => {
     const key = (of: number): Uint8Array => Uint8Array.of(of >> 8, of);
-    checkAgainstModel(sortedTable<number>, undefined, key, (of) => of[0]! * 256 + of[1]!);
+    await checkAgainstModel(sortedTable<number>, undefined, key, (of) => of[0]! * 256 + of[1]!);
   });
 
-  test('with small pages, so that branches split and merge', () => {
+  test('with small pages, so that branches split and merge', async () => {
     const create = () =>
       new PageTree<number, number, null>({
         compare: (a, b) => a - b,
@@ -124,7 +124,7 @@ describe('a page tree behaves as a sorted map whose snapshots do not change', ()
         missing: null,
         pageEntriesMax: 8,
       });
-    checkAgainstModel(create, null, Number, Number);
+    await checkAgainstModel(create, null, Number, Number);
   });
 });
 

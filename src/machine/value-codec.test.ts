@@ -1,5 +1,5 @@
 /** Encoding and decoding of values. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue, valueDepthMax } from './value-writer.ts';
@@ -29,8 +29,8 @@ const anyValue = fc.letrec((tie) => ({
 }));
 
 describe('value encoding', () => {
-  test('round-trips any supported value', () => {
-    fc.assert(
+  test('round-trips any supported value', async () => {
+    await fc.assert(
       fc.property(anyValue.value, (value) => {
         expect(roundTrip(value)).toEqual(value);
         expect(encodeValue(roundTrip(value))).toEqual(encodeValue(value));
@@ -83,7 +83,7 @@ describe('value encoding', () => {
     );
   });
 
-  test('rejects invalid bytes with a coded error, and never reads out of bounds', () => {
+  test('rejects invalid bytes with a coded error, and never reads out of bounds', async () => {
     const bad = [
       [],
       [255],
@@ -106,7 +106,7 @@ describe('value encoding', () => {
         expect.objectContaining({ code: 'malformed-message' }),
       );
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
           decodeValue(bytes);

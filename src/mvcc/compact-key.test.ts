@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytesOf, compactKey, compareCompact, textBytesMax } from './compact-key.ts';
 
-test('a compact key keeps its bytes and order, and is a string if it is short', () => {
+test('a compact key keeps its bytes and order, and is a string if it is short', async () => {
   const tail = fc.uint8Array({ maxLength: 4 });
-  fc.assert(
-    fc.property(fc.constantFrom(0, textBytesMax - 2), tail, tail, (shared, ...tails) => {
+  await fc.assert(
+    fc.property(fc.constantFrom(0, textBytesMax - 2), fc.tuple(tail, tail), (shared, tails) => {
       const [a, b] = tails.map((each) => Buffer.concat([Buffer.alloc(shared, 0xff), each]));
       const reused = Buffer.from(a!);
       const key = compactKey(reused);

@@ -1,5 +1,5 @@
 /** Long keys: their order, their counts, and what they cost. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytes, text } from '../../test/mvcc/requests.ts';
 import type { StoreRange } from '../ports/store.ts';
@@ -56,10 +56,10 @@ const anyKey = fc
   )
   .map(([slices, rest]) => slices.join('') + rest);
 
-test('range scans and counts agree with a sorted list for long keys that the index splits into slices', () => {
+test('range scans and counts agree with a sorted list for long keys that the index splits into slices', async () => {
   const keySets = fc.uniqueArray(anyKey, { maxLength: 300, size: 'max' });
   const bounds = fc.array(fc.tuple(anyKey, fc.option(anyKey), fc.boolean()), { minLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(keySets, bounds, (all, ranges) => {
       const { storage, counts, add } = setUp();
       const keys = all.filter((key) => key !== '');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fresh } from '../../test/mvcc/actions.ts';
 import { bytes, del, get, grant, put, txn } from '../../test/mvcc/requests.ts';
@@ -48,8 +48,8 @@ const step = fc.oneof(
   },
 );
 
-test('a cached range equals a scan after any sequence of changes', () => {
-  fc.assert(
+test('a cached range equals a scan after any sequence of changes', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.nat(2), (steps, room) => {
       const pages = { keysMin: 1, bytesMax: [1, 20_000, 2 ** 20][room]! };
       const model = fresh({ pages });

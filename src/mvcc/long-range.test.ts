@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fresh } from '../../test/mvcc/actions.ts';
 import { del, get, put, txn } from '../../test/mvcc/requests.ts';
@@ -6,12 +6,12 @@ import { longRangeKeysMin } from './long-range.ts';
 
 const nameOf = (at: number): string => `k${String(at).padStart(4, '0')}`;
 
-test('a range that is read in several steps returns the state at the time of the request, despite writes in between', () => {
+test('a range that is read in several steps returns the state at the time of the request, despite writes in between', async () => {
   const model = fresh({});
   for (let at = 0; at < 500; at++) model.apply(put(nameOf(at), 'v'.repeat(at % 50)));
   const bound = fc.nat(600).map(nameOf);
   const change = fc.record({ at: fc.nat(500), deletes: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.record({
         from: bound,

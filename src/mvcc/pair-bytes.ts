@@ -76,7 +76,7 @@ export function comparePairKey(bytes: Uint8Array, from: number, key: Uint8Array)
       if (byte < 128) break;
     }
   }
-  const shared = length < key.length ? length : key.length;
+  const shared = Math.min(length, key.length);
   for (let i = 0; i < shared; i++) {
     const difference = bytes[at + i]! - key[i]!;
     if (difference !== 0) return difference;

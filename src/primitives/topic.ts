@@ -193,7 +193,7 @@ function attachMessages(
   }
   const available = Math.min(state.last - after, readMessagesMax);
   let count = 0;
-  for (let bytes = 0; count < available && bytes < readBytesMax; ) {
+  for (let bytes = 0; count < available && bytes < readBytesMax;) {
     const body = view.records.body(messageKey(topic, after + ++count))!;
     view.attach(body);
     bytes += body.length;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
 import {
@@ -69,8 +69,8 @@ function intersect(first: ConfigurationState, second: ConfigurationState): boole
 }
 
 describe('configuration changes', () => {
-  test('a single-step change gives the same result as entering and leaving a joint configuration with that change', () => {
-    fc.assert(
+  test('a single-step change gives the same result as entering and leaving a joint configuration with that change', async () => {
+    await fc.assert(
       fc.property(configurations, steps, (current, changes) => {
         const simple = attempt(() => simpleChange(current, changes, context));
         if (simple === undefined) return;
@@ -83,8 +83,8 @@ describe('configuration changes', () => {
     );
   });
 
-  test('quorums of consecutive configurations intersect', () => {
-    fc.assert(
+  test('quorums of consecutive configurations intersect', async () => {
+    await fc.assert(
       fc.property(configurations, steps, (current, changes) => {
         const simple = attempt(() => simpleChange(current, changes, context));
         if (simple) expect(intersect(current.configuration, simple.configuration)).toBe(true);
@@ -100,8 +100,8 @@ describe('configuration changes', () => {
     );
   });
 
-  test('entering a joint configuration gives a valid result and leaves the input unchanged', () => {
-    fc.assert(
+  test('entering a joint configuration gives a valid result and leaves the input unchanged', async () => {
+    await fc.assert(
       fc.property(configurations, steps, fc.boolean(), (current, changes, autoLeave) => {
         const before = structuredClone(current.configuration);
         const joint = attempt(() => enterJoint(current, { autoLeave, steps: changes }, context));
@@ -185,8 +185,8 @@ describe('configuration changes', () => {
   );
 });
 
-test('a forced change keeps only the listed members, whatever the previous configuration', () => {
-  fc.assert(
+test('a forced change keeps only the listed members, whatever the previous configuration', async () => {
+  await fc.assert(
     fc.property(configurations, steps, fc.boolean(), (before, changes, autoLeave) => {
       const joint = attempt(() => enterJoint(before, { autoLeave, steps: changes }, context));
       for (const each of [before, joint]) {

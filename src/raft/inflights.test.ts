@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Inflights } from './inflights.ts';
 
@@ -46,13 +46,13 @@ describe('the window of in-flight appends', () => {
     expect(window).toMatchObject({ messages: 0, bytes: 0, full: false });
   });
 
-  test('matches a plain list for any sequence of operations', () => {
+  test('matches a plain list for any sequence of operations', async () => {
     const command = fc.oneof(
       fc.record({ add: fc.nat(20), bytes: fc.nat(30) }),
       fc.record({ release: fc.nat(300) }),
       fc.constant({ reset: true }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 40 }), fc.array(command), (messagesMax, commands) => {
         const window = new Inflights(messagesMax, 200);
         let model: { index: number; bytes: number }[] = [];

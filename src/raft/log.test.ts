@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { emptyConfiguration } from './configuration.ts';
 import { ENTRY_OVERHEAD_BYTES, type Entry, entriesBytes } from './entry.ts';
@@ -71,7 +71,7 @@ describe('the log as one sequence', () => {
 });
 
 describe('appending after a position (\u00a75.3)', () => {
-  test("follows the paper's AppendEntries rules for any pair of logs", () => {
+  test("follows the paper's AppendEntries rules for any pair of logs", async () => {
     // Generates the logs of two leaders: terms ascend, and an equal (index, term) implies an equal
     // prefix.
     const tail = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 });
@@ -83,7 +83,7 @@ describe('appending after a position (\u00a75.3)', () => {
       from: fc.nat(10),
       count: fc.nat(10),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(scenario, ({ shared, ours, theirs, stable, from, count }) => {
         let term = 1;
         const rise = (steps: number[], by: number) =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   jointCommitted,
@@ -11,8 +11,9 @@ import {
 
 /** A possibly empty, ascending subset of voters 1 … 7. */
 const voters = fc.subarray([1, 2, 3, 4, 5, 6, 7]);
-const reached = fc.dictionary(fc.constantFrom('1', '2', '3', '4', '5', '6', '7'), fc.nat(6));
-const said = fc.dictionary(fc.constantFrom('1', '2', '3', '4', '5', '6', '7'), fc.boolean());
+const voter = fc.integer({ min: 1, max: 7 }).map(String);
+const reached = fc.dictionary(voter, fc.nat(6));
+const said = fc.dictionary(voter, fc.boolean());
 
 /** All subsets of a set that are majorities of it. */
 function majorities(of: readonly number[]): number[][] {
@@ -49,8 +50,8 @@ describe('quorums', () => {
     [7, 4],
   ])('the majority of %i voters is %i', (size, needed) => expect(majority(size)).toBe(needed));
 
-  test('the majority index matches its definition', () => {
-    fc.assert(
+  test('the majority index matches its definition', async () => {
+    await fc.assert(
       fc.property(voters, reached, (of, at) => {
         const lookup = (id: number) => at[id];
         expect(majorityCommitted(of, lookup)).toBe(
@@ -60,8 +61,8 @@ describe('quorums', () => {
     );
   });
 
-  test('the election result matches its definition', () => {
-    fc.assert(
+  test('the election result matches its definition', async () => {
+    await fc.assert(
       fc.property(voters, said, (of, votes) => {
         const lookup = (id: number) => votes[id];
         expect(majorityVote(of, lookup)).toBe(voteByDefinition(of, lookup));
@@ -69,8 +70,8 @@ describe('quorums', () => {
     );
   });
 
-  test('a joint configuration commits only what both halves have', () => {
-    fc.assert(
+  test('a joint configuration commits only what both halves have', async () => {
+    await fc.assert(
       fc.property(voters, voters, reached, (incoming, outgoing, at) => {
         const lookup = (id: number) => at[id];
         const both = [incoming, outgoing].map((of) =>
@@ -82,8 +83,8 @@ describe('quorums', () => {
     );
   });
 
-  test('a joint election is won in both halves, and lost in either', () => {
-    fc.assert(
+  test('a joint election is won in both halves, and lost in either', async () => {
+    await fc.assert(
       fc.property(voters, voters, said, (incoming, outgoing, votes) => {
         const lookup = (id: number) => votes[id];
         const results = [incoming, outgoing].map((of) => voteByDefinition(of, lookup));

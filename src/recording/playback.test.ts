@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { lastPart } from './last-part.ts';
 import { linkKey, type Moment } from './moment.ts';
@@ -120,8 +120,8 @@ describe('playing a recording', () => {
     expect(playback.story).toMatchObject([{ text: 'x', event: 6 }]);
   });
 
-  it('gives the same state when seeking from cached checkpoints as when playing from the start', () => {
-    const events = fc.sample(fact, { numRuns: 1_000, seed: 5 });
+  it('gives the same state when seeking from cached checkpoints as when playing from the start', async () => {
+    const events = await fc.sample(fact, { numRuns: 1_000, seed: 5 });
     const recorded = each(...events);
     const whole = new Playback(recorded);
     for (const count of [1_000, 3, 257, 256, 255, 700]) {
@@ -131,8 +131,8 @@ describe('playing a recording', () => {
     }
   });
 
-  it('gives the same final state when the recording is cut to its last events', () => {
-    fc.assert(
+  it('gives the same final state when the recording is cut to its last events', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fact, { maxLength: 60 }),
         fc.integer({ min: 1, max: 60 }),

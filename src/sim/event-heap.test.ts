@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EventHeap, type EventTicket } from './event-heap.ts';
 
@@ -24,11 +24,11 @@ class EventList {
   }
 }
 
-test('pops events by time, then in scheduling order', () => {
+test('pops events by time, then in scheduling order', async () => {
   const push = fc.record({ do: fc.constant('push' as const), time: fc.nat(20) });
   const pop = fc.record({ do: fc.constant('pop' as const) });
   const cancel = fc.record({ do: fc.constant('cancel' as const), which: fc.nat() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(push, push, pop, cancel), { maxLength: 300 }), (steps) => {
       const heap = new EventHeap<string>();
       const list = new EventList();

@@ -1,8 +1,8 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PagedBytes, pageBytes } from './paged-bytes.ts';
 
-test('behaves as an array does, also when pages are shared with a copy', () => {
+test('behaves as an array does, also when pages are shared with a copy', async () => {
   const position = fc.nat(3 * pageBytes);
   const step = fc.oneof(
     fc.record({ do: fc.constant('write' as const), position, bytes: fc.uint8Array() }),
@@ -11,7 +11,7 @@ test('behaves as an array does, also when pages are shared with a copy', () => {
     fc.record({ do: fc.constant('clone' as const) }),
     fc.record({ do: fc.constant('share' as const), page: fc.nat(3) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       let paged = new PagedBytes();
       let expected = new Uint8Array(0);

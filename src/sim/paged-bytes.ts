@@ -30,7 +30,7 @@ export class PagedBytes {
 
   read(into: Uint8Array, position: number): number {
     const length = Math.max(0, Math.min(into.length, this.sizeBytes - position));
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const page = Math.floor((position + at) / pageBytes);
       const from = position + at - page * pageBytes;
       const count = Math.min(pageBytes - from, length - at);
@@ -43,7 +43,7 @@ export class PagedBytes {
   }
 
   write(bytes: Uint8Array, position: number): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const page = Math.floor((position + at) / pageBytes);
       const from = position + at - page * pageBytes;
       const count = Math.min(pageBytes - from, bytes.length - at);

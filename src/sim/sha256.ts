@@ -19,7 +19,7 @@ export function createSha256(): Sha256 {
   let total = 0;
   const update = (bytes: Uint8Array): void => {
     total += bytes.length;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = Math.min(blockBytes - filled, bytes.length - at);
       block.set(bytes.subarray(at, at + count), filled);
       filled += count;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { SimFileNode } from './sim-inode.ts';
@@ -59,8 +59,8 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('power' as const) }),
 );
 
-test('after a power loss, a simulated file keeps all synced data and contains no bytes that were never written', () => {
-  fc.assert(
+test('after a power loss, a simulated file keeps all synced data and contains no bytes that were never written', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.nat(), (steps, seed) => {
       const random = new SeededRandom(seed);
       const file = new SimFileNode();

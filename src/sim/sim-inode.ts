@@ -264,7 +264,7 @@ function applyPartially(content: PagedBytes, change: FileChange, random: Random)
     return;
   }
   const { bytes, position } = change;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const untilNext = sectorBytes - ((position + at) % sectorBytes);
     const end = Math.min(bytes.length, at + untilNext);
     if (random.fraction() < 0.5) content.write(bytes.subarray(at, end), position + at);

@@ -113,8 +113,8 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
       const bytes = typeof own === 'number' ? blocks[own >> offsetBits]! : own;
       const from = typeof own === 'number' ? own & offsetMask : 0;
       const length = typeof own === 'number' ? lengthAt(bytes, from) : own.length | 0;
-      const end = length < soughtLength ? length : soughtLength;
-      let at = lowShared < highShared ? lowShared : highShared;
+      const end = Math.min(length, soughtLength);
+      let at = Math.min(lowShared, highShared);
       while (at < end && bytes[from + at] === sought[soughtFrom + at]) at++;
       const order = at < end ? bytes[from + at]! - sought[soughtFrom + at]! : length - soughtLength;
       if (order === 0) return middle + 1;
@@ -140,7 +140,7 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
     const bytes = isPacked ? this.#blocks[own >> offsetBits]! : own;
     const from = isPacked ? own & offsetMask : 0;
     const length = isPacked ? lengthAt(bytes, from) : own.length;
-    const shared = length < otherLength ? length : otherLength;
+    const shared = Math.min(length, otherLength);
     for (let at = 0; at < shared; at++) {
       const difference = bytes[from + at]! - other[otherFrom + at]!;
       if (difference !== 0) return difference;

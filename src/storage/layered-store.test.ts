@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { AssertionError } from '../base/assert.ts';
 import type { OrderedStore } from '../ports/store.ts';
@@ -292,8 +292,8 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ run: fc.integer({ min: 1, max: 30 }) }) },
 );
 
-test('behaves like a map, and recovers the state of its last flush after a crash', () => {
-  fc.assert(
+test('behaves like a map, and recovers the state of its last flush after a crash', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 150, size: 'max' }), fc.nat(), (steps, seed) => {
       const place = new Place(seed);
       let committed = new Map<string, string>();

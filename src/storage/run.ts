@@ -180,7 +180,7 @@ export class Run implements LayerView {
     const at = this.#places[index]! & offsetMask;
     const from = at + packedHeadBytes;
     const length = packedKeyEnd(block, at) - from;
-    const shared = length < key.length ? length : key.length;
+    const shared = Math.min(length, key.length);
     for (let i = 0; i < shared; i++) {
       const difference = block[from + i]! - key[i]!;
       if (difference !== 0) return difference;

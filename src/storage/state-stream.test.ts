@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { Done } from '../ports/callbacks.ts';
 import type { OrderedStore } from '../ports/store.ts';
@@ -34,8 +34,8 @@ const entries = (store: LayeredStore): string[] =>
 
 let path = 0;
 
-test('restores an identical store however the stream is chunked', () => {
-  fc.assert(
+test('restores an identical store however the stream is chunked', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 3 }), fc.nat({ max: 300_000 })), {
         maxLength: 8,

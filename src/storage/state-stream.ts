@@ -65,7 +65,7 @@ function* chunksOf(snapshot: LayeredSnapshot, mayReuse: boolean): Generator<Uint
       for (const field of [key, value]) {
         writer.number(field.length);
         length += numberBytes(field.length);
-        for (let from = 0; from < field.length; ) {
+        for (let from = 0; from < field.length;) {
           const chunk = field.subarray(from, from + chunkBytes);
           writer.raw(chunk);
           length += chunk.length;
@@ -131,7 +131,7 @@ export class StateRestore {
 
   /** Restores the complete entries, and keeps the start of an incomplete one. */
   #entries(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = this.#entry(bytes, at);
       if (end > bytes.length) {
         this.#parts = [new Uint8Array(bytes.subarray(at))];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { latin1 } from '../base/latin1.ts';
 import { packedBytesMax } from './byte-blocks.ts';
@@ -16,7 +16,7 @@ function entriesOf(table: LayerView, range: TableRange = {}) {
   return entries;
 }
 
-test('behaves like a table of byte arrays, and so do its snapshots', () => {
+test('behaves like a table of byte arrays, and so do its snapshots', async () => {
   const bytes = fc
     .tuple(fc.constantFrom(0, 1, 3, 3, 256, copiedBytesMax + 1, packedBytesMax + 1), fc.nat(255))
     .map(([length, byte]) => new Uint8Array(length).fill(byte));
@@ -38,10 +38,10 @@ test('behaves like a table of byte arrays, and so do its snapshots', () => {
     for (const [own, other] of pairs)
       expect(entriesOf(own, range)).toEqual(entriesOf(other, range));
   });
-  fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: 15 });
 });
 
-test('finds and orders keys that share long prefixes, or are prefixes of each other', () => {
+test('finds and orders keys that share long prefixes, or are prefixes of each other', async () => {
   const key = fc
     .tuple(fc.constantFrom(0, 9, 40), fc.array(fc.constantFrom(0, 7, 255), { maxLength: 6 }))
     .map(([shared, rest]) => Uint8Array.from([...new Array(shared).fill(7), ...rest]));
@@ -57,7 +57,7 @@ test('finds and orders keys that share long prefixes, or are prefixes of each ot
     }
     expect(entriesOf(table)).toEqual(entriesOf(model));
   });
-  fc.assert(property, { numRuns: 10 });
+  await fc.assert(property, { numRuns: 10 });
 });
 
 test('keeps an empty value that comes at the very end of a block', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type BroadcastLimits, BroadcastQueue, retransmitLimit } from './broadcast-queue.ts';
 
@@ -57,7 +57,7 @@ describe('a broadcast queue', () => {
     expect(take(queue)).toEqual([3, 2]);
   });
 
-  it('stays within its limits for any sequence of operations', () => {
+  it('stays within its limits for any sequence of operations', async () => {
     const action = fc.oneof(
       fc.record({
         length: fc.integer({ min: 1, max: 1_200 }),
@@ -66,7 +66,7 @@ describe('a broadcast queue', () => {
       }),
       fc.integer({ min: 0, max: 3_000 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 300 }), (actions) => {
         const queue = new BroadcastQueue({ ...limits, piecesMax: 20 });
         let [added, finished] = [0, 0];

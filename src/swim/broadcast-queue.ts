@@ -111,7 +111,7 @@ export class BroadcastQueue {
     const taken: Piece[] = [];
     for (let sends = 0; sends < this.#tiers.length; sends++) {
       const tier = this.#tiers[sends]!;
-      for (let at = 0; at < tier.length && piecesLeft > 0; ) {
+      for (let at = 0; at < tier.length && piecesLeft > 0;) {
         const piece = tier[at]!;
         const length = piece.broadcast.bytes.length + options.overheadBytes;
         if (length > bytesLeft) {

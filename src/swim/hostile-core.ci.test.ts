@@ -1,5 +1,5 @@
 /** Whatever forged input a member receives, it neither throws nor exceeds its limits. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { re2Patterns } from '../platform/re2-patterns.ts';
@@ -131,7 +131,7 @@ const step = fc.oneof(
 );
 
 describe('a member that receives forged messages', () => {
-  it('does not crash, and keeps its queues and member list within their configured limits', () => {
+  it('does not crash, and keeps its queues and member list within their configured limits', async () => {
     const settings = {
       ...lanSettings,
       membersMax: 4,
@@ -139,7 +139,7 @@ describe('a member that receives forged messages', () => {
       recentIntentsMax: 3,
       queriesMax: 2,
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.boolean(), (steps, leaves) => {
         let nowMs = 0;
         const core = new GossipCore({

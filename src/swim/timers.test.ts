@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Timers } from './timers.ts';
 
 describe('timers', () => {
-  it('run in time order, with ties in scheduling order', () => {
+  it('run in time order, with ties in scheduling order', async () => {
     const entry = fc.record({ atMs: fc.nat(20), cancelled: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry), (entries) => {
         const timers = new Timers();
         const ran: number[] = [];

@@ -129,10 +129,7 @@ test('clients and members reject malformed credentials instead of ignoring them'
 /** Whether an error or one of its causes has this code. */
 function causedBy(code: string): (error: unknown) => boolean {
   return (error) => {
-    for (
-      let each = error as { code?: unknown; cause?: unknown } | undefined;
-      each !== undefined;
-    ) {
+    for (let each = error as { code?: unknown; cause?: unknown } | undefined; each !== undefined;) {
       if (each.code === code) return true;
       each = each.cause as typeof each;
     }

@@ -6,7 +6,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { SymbolFlags } from 'typescript/unstable/sync';
+import { SymbolFlags } from 'typescript/sync';
 import { constituents, TypeGraph } from './type-graph.mjs';
 
 /** @typedef {import('./type-graph.mjs').Type} Type */

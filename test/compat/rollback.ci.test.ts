@@ -133,7 +133,7 @@ test.for(deploys)(
         await stop(size);
         replicas.push(...(await start(size, build)));
       }
-      for (let left = how === 'from zero' ? 0 : size; left > 0; ) {
+      for (let left = how === 'from zero' ? 0 : size; left > 0;) {
         // Kubernetes' default surge.
         const count = Math.min(left, Math.ceil(size / 4));
         replicas.push(...(await start(count, build)));

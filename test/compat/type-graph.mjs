@@ -5,10 +5,10 @@
  */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { API, ModifierFlags, SignatureKind, SymbolFlags } from 'typescript/unstable/sync';
+import { API, ModifierFlags, SignatureKind, SymbolFlags } from 'typescript/sync';
 
-/** @typedef {import('typescript/unstable/sync').Type} Type */
-/** @typedef {import('typescript/unstable/sync').Symbol} TypeSymbol */
+/** @typedef {import('typescript/sync').Type} Type */
+/** @typedef {import('typescript/sync').Symbol} TypeSymbol */
 /** @typedef {Map<string, Type[]>} Edges */
 
 export class TypeGraph {
@@ -24,7 +24,7 @@ export class TypeGraph {
     const manifest = JSON.parse(readFileSync(path.join(checkout, 'package.json'), 'utf8'));
     this.#api = new API({ cwd: checkout });
     const openProjects = [path.join(checkout, 'tsconfig.json')];
-    const [project] = this.#api.updateSnapshot({ openProjects }).getProjects();
+    const [project] = this.#api.createSnapshot({ openProjects }).getProjects();
     if (project === undefined) throw new Error(`cannot load ${openProjects}`);
     this.#checker = project.checker;
     for (const entry of Object.keys(manifest.exports)) {

@@ -243,7 +243,7 @@ export class DiskModel {
 /** Each sector of a write reaches the disk or does not. */
 function keepSectors(file: File, position: number, bytes: Uint8Array, keeps: () => boolean): void {
   const end = position + bytes.length;
-  for (let at = position; at < end; ) {
+  for (let at = position; at < end;) {
     const next = Math.min(end, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
     if (keeps()) {
       file.durable = file.durable.with(at, bytes.subarray(at - position, next - position));

@@ -18,7 +18,7 @@ export class PagedBytes {
   slice(from = 0, to = this.length): Uint8Array {
     const end = Math.min(to, this.length);
     const bytes = new Uint8Array(Math.max(0, end - from));
-    for (let at = from; at < end; ) {
+    for (let at = from; at < end;) {
       const offset = at % pageBytes;
       const length = Math.min(pageBytes - offset, end - at);
       const page = this.#pages[Math.floor(at / pageBytes)];
@@ -31,7 +31,7 @@ export class PagedBytes {
   /** A copy with `bytes` written at `position`, extended if necessary. */
   with(position: number, bytes: Uint8Array): PagedBytes {
     const pages = [...this.#pages];
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const number = Math.floor((position + at) / pageBytes);
       const offset = (position + at) % pageBytes;
       const length = Math.min(pageBytes - offset, bytes.length - at);

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { cell, list, machine, map, orderedMap, Refusal, set } from '../../src/index.ts';
 import { compareKeys, type Key } from '../../src/machine/key.ts';
@@ -103,7 +103,7 @@ describe('a state machine with on-disk collections', () => {
     const step = fc.tuple(fc.constantFrom(...kinds), name);
     const steps = fc.array(step, { minLength: 10, maxLength: 60 });
     await fc.assert(
-      fc.asyncProperty(steps, async (plan) => {
+      fc.property(steps, async (plan) => {
         const memory = new Driven(inMemory);
         let path = `p${opened++}`;
         let store = await open(path);
@@ -189,8 +189,8 @@ describe('collection keys encoded as bytes', () => {
   const prefix = Uint8Array.of(1);
   const order = (a: Uint8Array, b: Uint8Array): number => Buffer.compare(a, b);
 
-  test('sort in the same order as the original keys, and decode back to them', () => {
-    fc.assert(
+  test('sort in the same order as the original keys, and decode back to them', async () => {
+    await fc.assert(
       fc.property(key, key, (a, b) => {
         const [left, right] = [keyBytes(prefix, a, 1e6), keyBytes(prefix, b, 1e6)];
         expect(Math.sign(order(left, right))).toBe(Math.sign(compareKeys(a, b)));

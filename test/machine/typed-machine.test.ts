@@ -1,5 +1,5 @@
 /** A typed machine in isolation: commands, rollback, snapshots, hashes and changes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Change, machine, map, Refusal } from '../../src/index.ts';
 import { counters, everything } from './counters.ts';
@@ -212,10 +212,10 @@ describe('snapshots', () => {
   });
 });
 
-test('replicas with the same state have the same hash, and different states differ', () => {
+test('replicas with the same state have the same hash, and different states differ', async () => {
   const name = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f');
   const step = fc.tuple(fc.constantFrom('add', 'addAndFail', 'take', 'snapshot'), name);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const one = new Driven(everything);
       let other = new Driven(everything);

@@ -2,7 +2,7 @@
  * Request generators for the key-value model. They use few keys, so that requests interact,
  * including long ones.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type {
   Compare,
   CompareOperand,

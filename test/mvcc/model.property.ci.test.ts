@@ -1,5 +1,5 @@
 /** Compares the key-value model with a naive one, with crashes between the commands. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { equalBytes } from '../../src/base/compare-bytes.ts';
 import { QuorateError } from '../../src/base/errors.ts';
@@ -88,7 +88,7 @@ const told = ({ type, kv }: KeyEvent) => ({
 function checkHistory({ model }: ModelWorld, naive: NaiveModel): void {
   const from = Math.max(model.compactRevision, 0);
   const events: KeyEvent[] = [];
-  for (let next = from; next <= model.revision; ) {
+  for (let next = from; next <= model.revision;) {
     const part = model.history({
       from: next,
       to: model.revision,
@@ -110,8 +110,8 @@ function checkHistory({ model }: ModelWorld, naive: NaiveModel): void {
 
 const everything = rangeRequest('\0', { end: '\0' });
 
-test('the MVCC store gives the same results as a naive reference implementation, through crashes and compactions', () => {
-  fc.assert(
+test('the MVCC store gives the same results as a naive reference implementation, through crashes and compactions', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: 'max' }), fc.nat(), (steps, seed) => {
       const world = new ModelWorld(seed);
       const naive = new NaiveModel();
@@ -180,8 +180,8 @@ test('the MVCC store gives the same results as a naive reference implementation,
   );
 });
 
-test.each([1, 2])('replicas with the same commands have the same hashes (%i)', (seed) => {
-  const commands = fc.sample(command, { numRuns: 300, seed });
+test.each([1, 2])('replicas with the same commands have the same hashes (%i)', async (seed) => {
+  const commands = await fc.sample(command, { numRuns: 300, seed });
   const hashes = [1, 2, 3].map((which) => {
     const { model } = new ModelWorld(which);
     for (const does of commands) {
@@ -198,8 +198,8 @@ test.each([1, 2])('replicas with the same commands have the same hashes (%i)', (
   expect(hashes[2]).toEqual(hashes[0]);
 });
 
-test('after puts of distinct keys, a full range returns exactly those keys', () => {
-  fc.assert(
+test('after puts of distinct keys, a full range returns exactly those keys', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(key), (chosen) => {
       const { model } = new ModelWorld();
       const request = { type: 'put', lease: 0n, prevKv: false, ignoreValue: false } as const;

@@ -22,7 +22,7 @@ test('the outcomes agree, or the row states the difference', async (context) => 
   context.skip(spawnSync('redis-server', ['--version']).status !== 0, 'needs redis-server');
   const project = new NewProject();
   onTestFinished(() => project.remove());
-  project.installPackage('bullmq@6.9.0', 'ioredis@6.2.0');
+  project.installPackage('bullmq@6.9.14', 'ioredis@6.2.0');
   const socket = join(project.folder, 'redis.sock');
   const redis = spawn('redis-server', ['--port', '0', '--unixsocket', socket, '--save', ''], {
     cwd: project.folder,

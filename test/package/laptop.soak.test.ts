@@ -1,5 +1,5 @@
 /**
- * `npm test` in a clone of the last commit: not as root, on Node 22, in a path with a space, with `CI=true`.
+ * `npm test` in a clone of the last commit: not as root, on the first Node 26, in a path with a space, with `CI=true`.
  * `QUORATE_LAPTOP_TESTS` narrows the run to some patterns, separated by spaces.
  */
 import { spawnSync } from 'node:child_process';
@@ -27,7 +27,7 @@ it('`npm test` passes for an ordinary user', { timeout }, () => {
   project.run('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: clone });
   // Copy Node into the project: the shared downloads are readable only by the current user.
   const bin = join(project.folder, 'bin');
-  cpSync(dirname(node(project, '22').command), bin, { recursive: true });
+  cpSync(dirname(node(project, '26.0.0').command), bin, { recursive: true });
   const PATH = `${bin}${delimiter}${process.env.PATH}`;
   const isRoot = process.getuid?.() === 0;
   if (isRoot) project.run('chown', ['-R', `${nobody}:${nobody}`, project.folder]);

@@ -10,10 +10,10 @@ import { NewProject } from './new-project.ts';
 import { orNewest } from './versions.ts';
 
 const packages = [
-  ...['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12.6.3`),
+  ...['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12.9.0`),
   ...['@nestjs/throttler@6.8.0', 'reflect-metadata@0.2.2', 'rxjs@7.8.2', 'fastify@5.12.10'],
-  ...['@fastify/cookie@11.1.6', '@fastify/rate-limit@11.3.0', '@fastify/session@11.1.3'],
-  ...['rate-limiter-flexible@11.7.1', 'newer-session@npm:@fastify/session@11.2.2'],
+  ...['@fastify/cookie@11.1.6', '@fastify/rate-limit@11.3.1', '@fastify/session@11.1.3'],
+  ...['rate-limiter-flexible@11.10.0', 'newer-session@npm:@fastify/session@11.2.2'],
 ].map((spec) => (spec.startsWith('@fastify/session') ? spec : orNewest(spec)));
 const tools = ['typescript@5.9.3', '@types/node@20.19.43'];
 const compilerFlags =

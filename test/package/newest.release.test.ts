@@ -72,7 +72,7 @@ describe('the examples', () => {
       const manifest = readFileSync(join(project.folder, name, 'package.json'), 'utf8');
       return Object.keys(JSON.parse(manifest).dependencies);
     });
-    const tools = ['tsx@latest', 'typescript@5', '@types/node@20'];
+    const tools = ['tsx@latest', 'typescript@latest', '@types/node@latest'];
     writeFileSync(join(project.folder, 'package.json'), '{ "private": true }');
     writeFileSync(join(project.folder, 'agent.cjs'), '');
     newestNpm(

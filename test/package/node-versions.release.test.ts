@@ -3,7 +3,6 @@
  * newest. Only the quick tests that depend on Node itself are run: those of src/platform, and in the
  * soak tier also those that import its sockets and servers.
  */
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -11,14 +10,13 @@ import { sized } from '../soak/sized.ts';
 import { readProject } from '../tidy/project.ts';
 import { NewProject } from './new-project.ts';
 import { runVitest } from './run-vitest.ts';
-import { node as nodeRuntime } from './runtimes.ts';
+import { node as nodeRuntime, oldestNodeVersion } from './runtimes.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
-  readonly engines: { readonly node: string };
-};
-const oldest = `${engines.node.replace('>=', '')}.0`;
-const versions = sized({ short: [oldest], full: [oldest, '22', '24', 'latest'] });
+const versions = sized({
+  short: [oldestNodeVersion],
+  full: [oldestNodeVersion, '22', '24', 'latest'],
+});
 
 const touchesNode = /^import .* from 'node:(dgram|http|https|http2|net|tls)';$/m;
 const scope = sized({ short: 'src/platform/', full: '' });

@@ -15,7 +15,7 @@ afterAll(() => project.remove());
 /** The oldest supported line is the likeliest to lack something that the CommonJS build uses. */
 const oldestNode = (): string => node(project, '20').command;
 
-/** For a release, node-versions.release.test.ts covers the oldest Node, and this file the latest. */
+/** For a release, oldest-node.ci.test.ts covers the oldest Node, and this file the latest. */
 const versions = sized({ short: ['latest'], full: ['20', '22', '24', 'latest'] });
 
 it.each(versions)('passes the smoke test on Node %s', (version) =>

@@ -15,7 +15,9 @@ interface Run {
 export function runVitest({ node, root, files, results, env: more }: Run) {
   const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
-  const args = [script, 'run', ...files, `--reporter=${reporter}`];
+  // vitest.config.ts loads the same into the workers of a Node that needs it.
+  const polyfills = '--require=core-js/stable';
+  const args = [polyfills, script, 'run', ...files, `--reporter=${reporter}`];
   const env = {
     QUORATE_TEST_MODULES: join(dirname(results), 'modules'),
     ...process.env,

@@ -1,5 +1,5 @@
 /** JavaScript runtimes for Linux, fetched from npm into a test project. */
-import { chmodSync } from 'node:fs';
+import { chmodSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NewProject } from './new-project.ts';
 
@@ -9,6 +9,11 @@ export interface Runtime {
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
+
+const { engines } = JSON.parse(
+  readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
+);
+export const oldestNodeVersion = `${engines.node.replace('>=', '')}.0`;
 
 export function node(project: NewProject, version: string): Runtime {
   const folder = project.unpack(`node-${process.platform}-${process.arch}@${version}`);
@@ -22,7 +27,7 @@ export function bun(project: NewProject): Runtime {
 }
 
 export function deno(project: NewProject): Runtime {
-  const folder = project.unpack(`@deno/linux-${process.arch}-glibc@2.9.6`);
+  const folder = project.unpack(`@deno/linux-${process.arch}-glibc@2.9.10`);
   const command = join(folder, 'deno');
   chmodSync(command, 0o755);
   const env = { DENO_NO_UPDATE_CHECK: '1', DENO_DIR: join(folder, 'cache') };

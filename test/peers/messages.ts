@@ -1,5 +1,5 @@
 /** Generators of arbitrary Raft messages, for property tests. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Entry, Proposal } from '../../src/raft/entry.ts';
 import type { Message } from '../../src/raft/message.ts';
 

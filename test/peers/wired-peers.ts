@@ -177,7 +177,7 @@ export class WiredNetwork {
 
   /** Advances time in steps of 10 ms, delivering everything in flight. */
   run(durationMs: number): void {
-    for (const endMs = this.nowMs + durationMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + durationMs; this.nowMs < endMs;) {
       this.nowMs += 10;
       for (const process of [...this.processes]) {
         process.peers.tick(this.nowMs);
@@ -189,7 +189,7 @@ export class WiredNetwork {
 
   /** Delivers everything in flight, visiting the streams in random order. */
   settle(): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = this.#connect();
       const ends = this.processes.flatMap((process) =>
         [...process.ends.values()].filter(({ over, mute }) => !over && !mute),

@@ -14,7 +14,7 @@ if (turns === undefined) {
   console.log('release' in answer ? 'locked' : answer.code);
   setInterval(() => {}, 1_000);
 } else {
-  for (let turn = 0; turn < Number(turns); ) {
+  for (let turn = 0; turn < Number(turns);) {
     const answer = await lock();
     if (!('release' in answer)) continue;
     fs.mkdirSync(`${directory}/inside`); // fails when another is inside

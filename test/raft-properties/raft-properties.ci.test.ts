@@ -6,7 +6,7 @@
  *     QUORATE_SEED=7 npx vitest run test/raft-properties          other runs
  *     QUORATE_REPLAY='reads:1234' npx vitest run test/raft-properties    one run again
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sized } from '../soak/sized.ts';
 import { planFrom, profiles } from './plan.ts';
@@ -29,13 +29,13 @@ if (replay !== undefined) {
 } else {
   it.each(profiles)(
     'Raft upholds its safety invariants under random schedules of the profile "%s"',
-    (profile) => {
+    async (profile) => {
       const seeds = fc.nat({ max: 2 ** 31 - 1 });
       const property = fc.property(seeds, (planSeed) => {
         runOrExplain(planFrom(profile, planSeed));
       });
       // Shrinking a seed is pointless, so stop at the first failure. `shrink` reduces its schedule.
-      fc.assert(property, { numRuns: runs, seed, endOnFailure: true });
+      await fc.assert(property, { numRuns: runs, seed, endOnFailure: true });
     },
     60_000 + runs * runMsMax,
   );

@@ -49,7 +49,7 @@ function failureOf(plan: Plan): unknown {
 export function shrink(plan: Plan): number[] {
   let kept = plan.steps.map((_, i) => i);
   for (let piece = Math.ceil(kept.length / 2); piece >= 1; piece = Math.floor(piece / 2)) {
-    for (let start = 0; start < kept.length; ) {
+    for (let start = 0; start < kept.length;) {
       const fewer = [...kept.slice(0, start), ...kept.slice(start + piece)];
       if (failureOf(keeping(plan, fewer)) === undefined) start += piece;
       else kept = fewer;

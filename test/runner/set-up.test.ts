@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { installDifferences, npmCommand } from '../../scripts/set-up/install.mjs';
 import { withLock } from '../../scripts/set-up/lock.mjs';
-import { nodeVersionProblem } from '../../scripts/set-up/node-version.mjs';
+import { nodeVersionProblem, testNodeProblem } from '../../scripts/set-up/node-version.mjs';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-set-up-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -65,6 +65,13 @@ describe('the check of the Node version against `engines`', () => {
       );
     },
   );
+});
+
+it('lets the tests run only on the Node line in .node-version, or a newer one', () => {
+  writeFileSync(join(folder, '.node-version'), '26\r\n');
+  expect(testNodeProblem(folder, '24.9.0')).toMatch('Node 26 or newer; this is Node 24.9.0');
+  expect(testNodeProblem(folder, '26.0.0')).toBeUndefined();
+  expect(testNodeProblem(folder, '28.1.0')).toBeUndefined();
 });
 
 describe('npmCommand', () => {

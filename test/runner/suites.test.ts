@@ -31,12 +31,11 @@ it('treats a pattern as a suite name if it matches one, and otherwise as a file 
   expect(names({ patterns: ['types', 'raft/log'] })).toEqual(['types', 'tests']);
 });
 
-it('runs the long tests as a suite of their own if the whole CI tier is given another Node', () => {
-  const longTestsNode = process.execPath;
-  expect(names({ tier: 'ci', longTestsNode }).slice(-2)).toEqual(['tests', 'long tests']);
-  expect(names({ tier: 'ci', longTestsNode, patterns: ['raft/log'] })).toEqual(['tests']);
-  expect(names({ tier: 'ci' })).not.toContain('long tests');
-  expect(names({ longTestsNode })).not.toContain('long tests');
+it('runs the long tests as a suite of their own in the whole CI tier', () => {
+  expect(names({ tier: 'ci' }).slice(-2)).toEqual(['tests', 'long tests']);
+  expect(names({ tier: 'ci', patterns: ['raft/log'] })).toEqual(['tests']);
+  expect(names({ tier: 'ci', coverage: true })).not.toContain('long tests');
+  expect(names({})).not.toContain('long tests');
 });
 
 it('lists only existing files as slow', () => {

@@ -76,7 +76,7 @@ test('heavy writes beside long readers and kills end with equal hashes and no LM
     onTestFinished(() => replica.close());
   }
   let index = 0;
-  for (const endMs = performance.now() + soakDurationMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + soakDurationMs; performance.now() < endMs;) {
     index += commandsPerRound;
     const killAfterMs = () => (Math.random() < 0.25 ? Math.random() * 4_000 : undefined);
     const states = await Promise.all(replicas.map((each) => each.applyUpTo(index, killAfterMs())));

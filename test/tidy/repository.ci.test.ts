@@ -9,6 +9,7 @@ import { direction, outsideImports, systemsUseEntryPoints } from './rules/direct
 import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-points.ts';
 import {
   assertionTexts,
+  awaitedProperties,
   fileLengths,
   fileNames,
   forbiddenWords,
@@ -52,6 +53,7 @@ it.each([
   ['each module has an opening comment', openings],
   ['comments give the reason in place', reasonsInPlace],
   ['assertion messages are built only on failure', assertionTexts],
+  ['tests await their properties', awaitedProperties],
   ['no forbidden words', forbiddenWords],
   ['package.json exports the entry points', entryPointsAreExported],
   ['the exports of entry points are documented', entryPointsAreDocumented],

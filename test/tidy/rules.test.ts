@@ -4,7 +4,14 @@ import { describe, expect, it } from 'vitest';
 import type { Manifest, Project } from './project.ts';
 import { direction, outsideImports, systemsUseEntryPoints } from './rules/direction.ts';
 import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-points.ts';
-import { assertionTexts, fileLengths, fileNames, forbiddenWords, openings } from './rules/files.ts';
+import {
+  assertionTexts,
+  awaitedProperties,
+  fileLengths,
+  fileNames,
+  forbiddenWords,
+  openings,
+} from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
 import { hostIndependence, noInheritedFields } from './rules/replicated.ts';
@@ -417,4 +424,9 @@ describe('the rule that public exports have docstrings', () => {
       'src/raft/log.ts:3 Size is public without docstring',
     ]);
   });
+});
+
+it('rejects a property that its test does not await', () => {
+  const files = { 'src/a.test.ts': 'await fc.assert(first);\nfc.assert(second);' };
+  expect(awaitedProperties(project(files))).toEqual(['src/a.test.ts:2 a property is not awaited']);
 });

@@ -36,7 +36,7 @@ const listedSegmentsMax = 5_000;
 /** Takes at most one request per archive, however many objects each has. */
 export async function archiveIds(access: BucketAccess, stop?: CancelSignal): Promise<string[]> {
   const ids = new Set<string>();
-  for (let startAfter = root; ; ) {
+  for (let startAfter = root; ;) {
     const range = { startAfter, keysMax: pageKeys };
     const listed = await access
       .request(stop, (bucket, options) => bucket.list(root, { ...options, ...range }))

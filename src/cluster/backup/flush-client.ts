@@ -13,7 +13,7 @@ export async function requestFlush(
   signal: CancelSignal,
   canWait = false,
 ): Promise<boolean> {
-  for (let ticket: string | undefined; ; ) {
+  for (let ticket: string | undefined; ;) {
     const progress = decodeMessage<FlushProgress>(
       await send(encodeRequest({ type: 'flush', ticket, canWait: canWait || undefined })),
     );

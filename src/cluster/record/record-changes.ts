@@ -23,12 +23,7 @@ import { fieldsOf, marksOf } from './upgrade-marks.ts';
 type Found = ClusterRecord | undefined;
 
 export type RecordState =
-  | 'missing'
-  | 'sealed'
-  | 'claimed'
-  | 'running'
-  | 'taking-over'
-  | 'recovering';
+  'missing' | 'sealed' | 'claimed' | 'running' | 'taking-over' | 'recovering';
 
 export function recordState(record: Found): RecordState {
   if (record === undefined) return 'missing';

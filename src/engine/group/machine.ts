@@ -33,8 +33,7 @@ export interface CommandContext {
 
 /** The outcome of a command: a result for the proposer, or an error with a code. */
 export type Outcome =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly error: Error };
+  { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly error: Error };
 
 /** Receives a snapshot's chunks in order, replacing the previous state. */
 export interface MachineRestore {

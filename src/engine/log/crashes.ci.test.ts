@@ -2,7 +2,7 @@
  * Runs random workloads, interrupted by a power loss or kill at any disk operation. The recovered
  * state must match the state after the last write reported durable, or after a later one.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DiskModel, type Draw } from '../../../test/engine/disk-model.ts';
 import {
@@ -234,8 +234,8 @@ function live(seed: number): void {
 }
 
 describe('a log that crashes', () => {
-  it('recovers the state after the last durable write or a later one', () => {
-    fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 }), live), {
+  it('recovers the state after the last durable write or a later one', async () => {
+    await fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 }), live), {
       numRuns: Number(process.env.RUNS ?? 60),
     });
   });

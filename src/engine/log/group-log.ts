@@ -261,7 +261,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     const { durableTicket } = this.#host.cache;
     this.uncacheDurable(index - keptInMemory, durableTicket);
     let last = this.cacheFirst() - 1;
-    for (let bytes = this.#cacheBytes; bytes > keptInMemoryBytes && last < index; )
+    for (let bytes = this.#cacheBytes; bytes > keptInMemoryBytes && last < index;)
       bytes -= cachedBytes(this.cached(++last)!);
     this.uncacheDurable(last, durableTicket);
   }

@@ -1,5 +1,5 @@
 /** Unit tests of the log's formats, data structures and settings. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../base/errors.ts';
 import { decodeHead, encodeHead } from './batch-format.ts';
@@ -29,8 +29,8 @@ function codeOf(act: () => unknown): string {
 }
 
 describe('the identity file', () => {
-  it('survives an encode and decode round trip', () => {
-    fc.assert(
+  it('survives an encode and decode round trip', async () => {
+    await fc.assert(
       fc.property(identities, (any) => {
         expect(decodeIdentity(encodeIdentity(any))).toEqual(any);
       }),
@@ -121,12 +121,12 @@ describe('the table of terms and votes, which is written alternately to two plac
 });
 
 describe('RunList', () => {
-  it('returns the same values as a plain array', () => {
+  it('returns the same values as a plain array', async () => {
     const step = fc.oneof(
       fc.record({ set: fc.nat(3), back: fc.nat(4) }),
       fc.record({ drop: fc.nat(6) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const runs = new RunList();
         const array: number[] = [];
@@ -150,8 +150,8 @@ describe('RunList', () => {
 });
 
 describe('EntryPlaces, the index of where log entries are on disk', () => {
-  it("keeps each entry's position, length and checksum through appends, truncation and compaction", () => {
-    fc.assert(
+  it("keeps each entry's position, length and checksum through appends, truncation and compaction", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(40)), { maxLength: 80 }), (steps) => {
         const places = new EntryPlaces();
         let first = 1;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { joined } from '../../../test/peers/messages.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -47,9 +47,9 @@ function pieces(bytes: Uint8Array, lengths: readonly number[]): Uint8Array[] {
   return cut;
 }
 
-test('frames are reassembled however the stream is split', () => {
+test('frames are reassembled however the stream is split', async () => {
   const lengths = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(drawn, { maxLength: 6 }), lengths, (frames, each) => {
       const reader = new FrameReader(1000);
       expect(read(reader, pieces(bytesOf(frames), each))).toEqual(frames.map(plain));
@@ -93,9 +93,9 @@ test('the outgoing frame buffer never modifies bytes that it has already handed 
   expect(joined(given)).toEqual(joined(copies));
 });
 
-test('any flipped byte throws immediately, without waiting for more data', () => {
+test('any flipped byte throws immediately, without waiting for more data', async () => {
   const damage = fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 }));
-  fc.assert(
+  await fc.assert(
     fc.property(drawn, damage, fc.boolean(), ({ type, meta }, [at, flip], apart) => {
       const bytes = bytesOf([{ type, meta, bulk: [] }]);
       bytes[at % bytes.length]! ^= flip;
@@ -155,9 +155,9 @@ test('a buffer that was handed back serves one later frame, and never overwrites
   expect([inPlace, ...kept]).toEqual([1, 3, 4].map(frameOf).map(plain));
 });
 
-test('frames from borrowed chunks outlive them, however the stream is split', () => {
+test('frames from borrowed chunks outlive them, however the stream is split', async () => {
   const lengths = fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(drawn), lengths, (sent, lengths) => {
       const reader = new FrameReader(2 ** 20);
       const frames: Frame[] = [];

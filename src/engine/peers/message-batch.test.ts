@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { anyMessage, entriesFrom, joined } from '../../../test/peers/messages.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -36,8 +36,8 @@ function decode(bytes: Uint8Array, frameBytesMax = 1e6): { frames: number; messa
   return { frames, messages };
 }
 
-test('every message of every group arrives as it was sent, in order', () => {
-  fc.assert(
+test('every message of every group arrives as it was sent, in order', async () => {
+  await fc.assert(
     fc.property(traffic, (messages) => {
       expect(decode(encode(messages).bytes).messages).toEqual(messages);
     }),
@@ -56,8 +56,8 @@ test('messages from a member that lost log entries retain the flag that says so'
   expect(decode(encode(messages).bytes).messages).toEqual(messages);
 });
 
-test('the size estimate is an upper bound on the encoded size', () => {
-  fc.assert(
+test('the size estimate is an upper bound on the encoded size', async () => {
+  await fc.assert(
     fc.property(traffic, (messages) => {
       const { bytes, counted } = encode(messages);
       if (messages.length > 0) expect(counted + 16).toBeGreaterThanOrEqual(bytes.length);
@@ -65,8 +65,8 @@ test('the size estimate is an upper bound on the encoded size', () => {
   );
 });
 
-test('splits a batch between messages, and omits those too large for any frame', () => {
-  fc.assert(
+test('splits a batch between messages, and omits those too large for any frame', async () => {
+  await fc.assert(
     fc.property(traffic, fc.integer({ min: 150, max: 700 }), (messages, frameBytesMax) => {
       const { bytes, left } = encode(messages, frameBytesMax);
       // The reader refuses a frame beyond the limit.
@@ -90,8 +90,8 @@ const same = (a: Grouped, b: Grouped): boolean => {
   }
 };
 
-test('detects any corruption in a frame of messages', () => {
-  fc.assert(
+test('detects any corruption in a frame of messages', async () => {
+  await fc.assert(
     fc.property(traffic, fc.nat(), fc.integer({ min: 1, max: 255 }), (messages, at, flip) => {
       const { bytes } = encode(messages);
       if (bytes.length === 0) return;
@@ -113,12 +113,12 @@ test('detects any corruption in a frame of messages', () => {
   );
 });
 
-test('arbitrary bytes either decode or throw a QuorateError', () => {
+test('arbitrary bytes either decode or throw a QuorateError', async () => {
   const parts = fc.record({
     meta: fc.uint8Array({ maxLength: 60 }),
     bulk: fc.uint8Array({ maxLength: 20 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(parts, (frame) => {
       try {
         readMessages(frame, { from: 3, to: 4 }, () => {});
@@ -159,8 +159,8 @@ test('a long batch becomes several frames, which are read one by one', () => {
   expect(decode(bytes)).toEqual({ frames: 3, messages });
 });
 
-test('the same entries are encoded once for all followers', () => {
-  const [entries] = fc.sample(entriesFrom(8, 3), 1) as [ReturnType<typeof Array.of>];
+test('the same entries are encoded once for all followers', async () => {
+  const entries = (await fc.sample(entriesFrom(8, 3), { numRuns: 1 }))[0]!;
   const of = (to: number): Append =>
     ({
       type: 'append',

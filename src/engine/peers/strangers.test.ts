@@ -1,5 +1,5 @@
 /** How a listener handles input from unidentified connections. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { joined } from '../../../test/peers/messages.ts';
 import {
@@ -108,10 +108,10 @@ describe('a member that receives a connection from an unidentified peer', () => 
     expect(codes(a).at(-1)).toBe('timeout by self');
   });
 
-  test('never crashes on arbitrary bytes at any point of the handshake', () => {
+  test('never crashes on arbitrary bytes at any point of the handshake', async () => {
     const start = say(magic, hello(), ['proof', nothing]);
     const byte = fc.uint8Array({ maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(start.length), byte, byte, (kept, first, second) => {
         const { network, a } = listener();
         const stranger = network.stranger(a);

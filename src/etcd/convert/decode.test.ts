@@ -1,5 +1,5 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import {
@@ -54,8 +54,8 @@ const txn = fc.record({
   failure: fc.array(operation, { maxLength: 4 }),
 });
 
-test('decodes deletions and transactions like the protobuf library', () => {
-  fc.assert(
+test('decodes deletions and transactions like the protobuf library', async () => {
+  await fc.assert(
     fc.property(deletion, txn, (ofDeletion, ofTxn) => {
       const aDeletion = create(pb.DeleteRangeRequestSchema, ofDeletion);
       const deletionBytes = toBinary(pb.DeleteRangeRequestSchema, aDeletion);
@@ -74,8 +74,8 @@ test('the hand-written decoder falls back to the protobuf library for nested tra
   }
 });
 
-test('the hand-written decoder reads put and range requests that the protobuf library encoded', () => {
-  fc.assert(
+test('the hand-written decoder reads put and range requests that the protobuf library encoded', async () => {
+  await fc.assert(
     fc.property(put, range, (ofPut, ofRange) => {
       const aPut = create(pb.PutRequestSchema, ofPut);
       expect(decodePutRequest(toBinary(pb.PutRequestSchema, aPut))).toEqual(aPut);
@@ -85,7 +85,7 @@ test('the hand-written decoder reads put and range requests that the protobuf li
   );
 });
 
-test('for arbitrary bytes, the hand-written decoder either falls back to the protobuf library or gives the same result', () => {
+test('for arbitrary bytes, the hand-written decoder either falls back to the protobuf library or gives the same result', async () => {
   const field = fc
     .tuple(fc.constantFrom(10, 18, 24, 32, 40, 48, 56, 64, 72, 80), fc.uint8Array({ maxLength: 9 }))
     .map(([tag, rest]) => [tag, ...rest]);
@@ -104,7 +104,7 @@ test('for arbitrary bytes, the hand-written decoder either falls back to the pro
       whole[at] = byte;
       return whole;
     });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(hostile, spoiled), (input) => {
       const aPut = decodePutRequest(input);
       if (aPut !== undefined) expect(aPut).toEqual(fromBinary(pb.PutRequestSchema, input));

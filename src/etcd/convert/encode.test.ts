@@ -5,7 +5,7 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fresh } from '../../../test/mvcc/actions.ts';
 import { get, put } from '../../../test/mvcc/requests.ts';
@@ -67,8 +67,8 @@ function same<Schema extends DescMessage>(
   expect(fromBinary(schema, encoded)).toEqual(message);
 }
 
-test('the protobuf library decodes hand-encoded responses to the original message', () => {
-  fc.assert(
+test('the protobuf library decodes hand-encoded responses to the original message', async () => {
+  await fc.assert(
     fc.property(
       header,
       fc.array(kv, { maxLength: 5 }),
@@ -92,7 +92,7 @@ test('the protobuf library decodes hand-encoded responses to the original messag
       },
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.record({
         header,
@@ -112,7 +112,7 @@ test('the protobuf library decodes hand-encoded responses to the original messag
   );
 });
 
-test('the protobuf library decodes hand-encoded transaction responses, including nested ones', () => {
+test('the protobuf library decodes hand-encoded transaction responses, including nested ones', async () => {
   const inner = fc
     .tuple(fc.option(header, { nil: undefined }), fc.array(kv, { maxLength: 3 }), signed)
     .map(([of, kvs, count]) => {
@@ -131,7 +131,7 @@ test('the protobuf library decodes hand-encoded transaction responses, including
         {},
       ];
     });
-  fc.assert(
+  await fc.assert(
     fc.property(header, fc.boolean(), inner, inner, (of, succeeded, first, second) => {
       const nested = { response: { case: 'responseTxn' as const, value: { responses: second } } };
       const init = { header: of, succeeded, responses: [...first, nested] };
@@ -141,8 +141,8 @@ test('the protobuf library decodes hand-encoded transaction responses, including
   );
 });
 
-test('a range response built from cached, pre-encoded key-value pairs equals one built from objects', () => {
-  fc.assert(
+test('a range response built from cached, pre-encoded key-value pairs equals one built from objects', async () => {
+  await fc.assert(
     fc.property(
       headerFields,
       fc.array(pair, { minLength: 1, maxLength: 60 }),

@@ -1,5 +1,5 @@
 import { create, fromBinary, toJson } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { WatchResponse } from '../../kv/api.ts';
 import type { KeyEvent, KeyValue } from '../../mvcc/request.ts';
@@ -40,9 +40,9 @@ const headerFields = fc.record({
   revision: number,
 });
 
-test('watch responses that reuse the encoded header and events of an earlier response decode correctly', () => {
+test('watch responses that reuse the encoded header and events of an earlier response decode correctly', async () => {
   const step = fc.record({ response, headerFields, again: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), (steps) => {
       let present = steps[0]?.headerFields;
       const answers = new WatchAnswers({ header: () => present! });

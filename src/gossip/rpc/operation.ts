@@ -14,8 +14,7 @@ type KeyRequest = Extract<
 
 /** A request that completes asynchronously. */
 export type LongRequest =
-  | KeyRequest
-  | Extract<RpcRequest, { command: 'join' | 'force-leave' | 'leave' }>;
+  KeyRequest | Extract<RpcRequest, { command: 'join' | 'force-leave' | 'leave' }>;
 
 /** A reply: an error message (empty on success), and a body if the client expects one. */
 export interface LongReply {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeValue, depthMax, encodeValue } from './codec.ts';
 
@@ -25,8 +25,8 @@ const shareable = fc.letrec((tie) => ({
   ),
 })).value;
 
-test('every shareable value round-trips', () => {
-  fc.assert(
+test('every shareable value round-trips', async () => {
+  await fc.assert(
     fc.property(shareable, (value) => {
       expect(decodeValue(encodeValue(value))).toStrictEqual(value);
     }),
@@ -53,8 +53,8 @@ test('values that would not round-trip are rejected', () => {
   expect(() => encodeValue(cycle)).toThrow('nested deeper');
 });
 
-test('arbitrary bytes are decoded or rejected, whatever lengths they declare', () => {
-  fc.assert(
+test('arbitrary bytes are decoded or rejected, whatever lengths they declare', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
       try {
         decodeValue(bytes);

@@ -2,7 +2,7 @@
  * Shared values converge on the same winner everywhere, despite reordered, duplicated and lost
  * messages.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { decodeValue, encodeValue } from './codec.ts';
@@ -112,15 +112,15 @@ const entries = fc.array(
 );
 
 describe('merging', () => {
-  test('gives the same store for every order of arrival and any number of repeats', () => {
-    fc.assert(
-      fc.property(entries, fc.infiniteStream(fc.nat()), (list, choices) => {
+  test('gives the same store for every order of arrival and any number of repeats', async () => {
+    await fc.assert(
+      fc.property(entries, fc.iterator(fc.nat()), (list, choices) => {
         const ordered = new ValueTable(limits, stoppedClock);
         for (const entry of list) ordered.merge(entry);
         const shuffled = new ValueTable(limits, stoppedClock);
         const left = [...list, ...list.slice(0, 5)];
         while (left.length > 0) {
-          const [entry] = left.splice((choices.next().value as number) % left.length, 1);
+          const [entry] = left.splice(choices.next().value! % left.length, 1);
           shuffled.merge(entry!);
         }
         expect(shuffled.bucketHashes()).toEqual(ordered.bucketHashes());
@@ -135,8 +135,8 @@ describe('merging', () => {
     );
   });
 
-  test('the order of entries is total', () => {
-    fc.assert(
+  test('the order of entries is total', async () => {
+    await fc.assert(
       fc.property(entries, (list) => {
         const keyed: Entry[] = list.map((entry) => ({ ...entry, ...key }));
         const sorted = [...keyed].sort(compareEntries);
@@ -152,8 +152,8 @@ describe('merging', () => {
     );
   });
 
-  test('messages round-trip', () => {
-    fc.assert(
+  test('messages round-trip', async () => {
+    await fc.assert(
       fc.property(entries, (list) => {
         const signed = {
           from: 'a',
@@ -166,7 +166,7 @@ describe('merging', () => {
 });
 
 describe('a cluster', () => {
-  test('converges despite loss, duplication, reordering, clock skew and partitions', () => {
+  test('converges despite loss, duplication, reordering, clock skew and partitions', async () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
     const step = fc.record({
       at: fc.constantFrom(...names),
@@ -174,7 +174,7 @@ describe('a cluster', () => {
       value: fc.option(fc.nat(), { nil: undefined }),
       do: fc.constantFrom('write', 'write', 'gossip', 'compare', 'split', 'heal', 'skew'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.nat(), (steps, seed) => {
         // Tombstones must outlive clock skew. In production that is a day versus minutes.
         const world = new World(names, seed, 30, { tombstoneMs: 3_600_000 });
@@ -302,10 +302,10 @@ describe('bounds', () => {
     expect(world.get('a').table.get({ ...key, key: 'a-0' })?.value).toBeUndefined();
   });
 
-  test('arbitrary bytes are processed or counted as malformed, and change nothing', () => {
+  test('arbitrary bytes are processed or counted as malformed, and change nothing', async () => {
     const world = new World(['a', 'b'], 9);
     world.get('a').write(key, encodeValue('kept'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.nat(5), (bytes, code) => {
         world.get('a').receive(Uint8Array.of(1, code, 1, 98, ...bytes));
       }),

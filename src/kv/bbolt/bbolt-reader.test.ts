@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -73,7 +73,7 @@ function numbered(count: number, valueBytes: number): Entry[] {
 }
 
 describe('a bbolt file', () => {
-  it('round-trips through the writer and the reader', () => {
+  it('round-trips through the writer and the reader', async () => {
     const entry = fc.record({
       key: fc.uint8Array({ minLength: 1, maxLength: 600 }),
       value: fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(new Uint8Array(9000).fill(7))),
@@ -81,7 +81,7 @@ describe('a bbolt file', () => {
     const bucket = fc
       .uniqueArray(entry, { maxLength: 60, selector: ({ key }) => String(key) })
       .map((all) => all.sort((a, b) => compareBytes(a.key, b.key)));
-    fc.assert(
+    await fc.assert(
       fc.property(bucket, bucket, (key, lease) => {
         const file = written({ key, lease, meta: [] });
         expect(shown(entriesOf(file, 'key'))).toBe(shown(key));
@@ -155,8 +155,8 @@ describe('a corrupt bbolt file', () => {
     }
   });
 
-  it('is readable or rejected with snapshot-damaged after random changes to its pages', () => {
-    fc.assert(
+  it('is readable or rejected with snapshot-damaged after random changes to its pages', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 8192, max: file.length - 1 }), fc.nat(255)), {
           minLength: 1,

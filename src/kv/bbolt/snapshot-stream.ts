@@ -66,7 +66,7 @@ async function* inChunks(
         continue;
       }
       hash.update(page);
-      for (let at = 0; at < page.length; ) {
+      for (let at = 0; at < page.length;) {
         const part = page.subarray(at, at + chunkBytes - filled);
         chunk.set(part, filled);
         filled += part.length;

@@ -95,7 +95,7 @@ export class UsageCensus {
       // Under load, some cached records are always unwritten.
       for (let left = 100; left > 0 && this.#machine.saveSome(); left--) await this.#pause();
       for (const rows of [keyRows, recordRows]) {
-        for (let from: Uint8Array | undefined = new Uint8Array(0); from !== undefined; ) {
+        for (let from: Uint8Array | undefined = new Uint8Array(0); from !== undefined;) {
           from = addSlice(count.bytes, rows(this.#machine.view, from));
           await this.#pause();
         }

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { keyInterval } from '../../mvcc/key-intervals.ts';
 import { RangeIndex } from './range-index.ts';
@@ -7,8 +7,8 @@ const bytes = fc.uint8Array({ maxLength: 2 }).map((of) => of.map((byte) => byte 
 const range = fc.record({ key: bytes, rangeEnd: bytes, removed: fc.boolean() });
 
 describe('RangeIndex', () => {
-  it('finds the same watchers as a linear scan', () => {
-    fc.assert(
+  it('finds the same watchers as a linear scan', async () => {
+    await fc.assert(
       fc.property(
         fc.array(range, { maxLength: 700, minLength: 200 }),
         fc.array(bytes),

@@ -55,7 +55,7 @@ export async function* appliedEntries(
   upTo: number,
 ): AsyncGenerator<readonly Entry[], void> {
   let polls = 0;
-  for (let index = after; index < upTo; ) {
+  for (let index = after; index < upTo;) {
     const isStored = log.base.index <= index && upTo <= log.lastIndex();
     if (!isStored || member.engine.replica(record.id) !== replica) {
       const text = `the log of group ${record.name} no longer has entry ${index + 1}`;

@@ -66,7 +66,7 @@ export async function uploadParts(
     for await (const bytes of stream) {
       objects.checkSignal();
       sizeBytes += bytes.length;
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         if (length === partBytes) {
           send();
           if (pending.length >= uploadsAtOnce) await pending.shift();

@@ -108,7 +108,7 @@ export async function deleteArchive(
 ): Promise<void> {
   const objects = new Objects(archive, signal);
   // A whole archive is too large for one listing, so first reduce it to its newest snapshot.
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { names, isLast } = await snapshotPage(objects, after);
     await deleteAllButLast(objects, names);
     if (isLast || names.length === 1) break;

@@ -174,7 +174,7 @@ async function copyInSlices(
 ): Promise<void> {
   let end = 0;
   for (const piece of pieces) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const slice = piece.subarray(at, at + sliceBytes - (end % sliceBytes));
       to.set(slice, end);
       at += slice.length;

@@ -93,6 +93,7 @@ export async function importSnapshot(
   await append(objects, head, (last) => {
     return {
       ...successor(last, last.clusterId),
+      // biome-ignore lint/complexity/useMathMinMax: the keys are strings
       snapshot: key > last.snapshot ? key : last.snapshot,
     };
   });

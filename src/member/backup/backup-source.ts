@@ -27,8 +27,7 @@ interface BackupSummary {
 
 /** The kinds of backup frame that a restore uses. */
 export type RestoredFrame =
-  | Exclude<BackupFrame, { readonly kind: 'group-end' }>
-  | { readonly kind: 'group-end' };
+  Exclude<BackupFrame, { readonly kind: 'group-end' }> | { readonly kind: 'group-end' };
 
 /**
  * The summaries of sources that are costly to read and verify their own content. A restore reads

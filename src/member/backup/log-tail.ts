@@ -46,7 +46,7 @@ export async function* tailEntries(
   { name, base, index: last, term }: BackupGroupHead,
   diskRead: () => Promise<void>,
 ): AsyncGenerator<Uint8Array, void> {
-  for (let index = base?.index ?? last; index < last; ) {
+  for (let index = base?.index ?? last; index < last;) {
     if (log.base.index > index || log.lastIndex() < last || log.term(last) !== term) {
       const text = `the log of group ${name} changed while it was copied: try again`;
       throw new QuorateError('changes-compacted', text);

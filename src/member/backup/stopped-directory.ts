@@ -103,7 +103,7 @@ export async function* entriesFrom(
   log: GroupLog,
   index: number,
 ): AsyncGenerator<Entry, void> {
-  for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex(); ) {
+  for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex();) {
     const entries = log.entries(next, log.lastIndex() + 1, gatherBytes);
     if (entries === undefined) {
       await session.progress();

@@ -77,7 +77,7 @@ export class GroupStores {
 
   async #openOnce(group: string): Promise<OrderedStore> {
     // More removals may be queued during the wait.
-    for (let awaited: unknown; awaited !== this.#removing; ) {
+    for (let awaited: unknown; awaited !== this.#removing;) {
       awaited = this.#removing;
       await this.#removing.catch(() => {});
     }

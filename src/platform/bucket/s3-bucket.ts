@@ -114,7 +114,7 @@ export class S3Bucket implements Bucket {
     const size = keysMax < pageKeysMax ? `&max-keys=${keysMax}` : '';
     // SeaweedFS ignores the prefix if `start-after` lies outside it.
     const isInside = startAfter !== prefix && startAfter.startsWith(prefix);
-    for (let after = isInside ? `&start-after=${encode(root + startAfter)}` : ''; ; ) {
+    for (let after = isInside ? `&start-after=${encode(root + startAfter)}` : ''; ;) {
       const target = `/?list-type=2&prefix=${encode(root + prefix)}${size}${after}`;
       const request = { method: 'GET', target, signal: options?.signal } as const;
       const reply = await this.#send(`listing ${JSON.stringify(prefix)}`, request);

@@ -44,7 +44,7 @@ export class NodeBcrypt implements Bcrypt {
       if (this.#waiting.length === 0) this.#rest(worker);
       answer?.(same);
     });
-    worker.on('error', (error) => this.#failed(worker, error));
+    worker.on('error', (error: Error) => this.#failed(worker, error));
     return worker;
   }
 

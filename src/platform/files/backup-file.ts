@@ -44,7 +44,7 @@ export async function* readWhole(file: string): AsyncGenerator<Uint8Array, void>
   const { disk, name } = filePlace(file);
   const open = await settled<DiskFile>((then) => disk.open(name, 'read', then));
   try {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const into = new Uint8Array(readBytes);
       const count = await settled<number>((then) => open.read(into, position, then));
       if (count === 0) return;

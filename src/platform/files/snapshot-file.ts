@@ -28,7 +28,7 @@ export class SnapshotFile {
 
   read(position: number, bytes: number): Uint8Array {
     const buffer = new Uint8Array(bytes);
-    for (let filled = 0; filled < bytes; ) {
+    for (let filled = 0; filled < bytes;) {
       let taken: number;
       try {
         taken = fs.readSync(this.#descriptor, buffer, filled, bytes - filled, position + filled);

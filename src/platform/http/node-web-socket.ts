@@ -143,7 +143,7 @@ export class WebSocketExchange implements HttpExchange {
     }
     this.#socket.cork();
     process.nextTick(() => this.#socket.uncork());
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = bytes.indexOf(lineEnd, at);
       const part = bytes.subarray(at, end < 0 ? bytes.length : end);
       this.#send(part, end >= 0);

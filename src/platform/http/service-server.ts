@@ -7,8 +7,7 @@ import { systemCode } from '../system-errors.ts';
 import type { IncomingMessage, Server, ServerResponse } from './node-types.ts';
 
 export type ListenAddress =
-  | { readonly port: number; readonly host?: string }
-  | { readonly path: string };
+  { readonly port: number; readonly host?: string } | { readonly path: string };
 
 /** A load balancer reuses an idle connection for 60 s, and fails a request if we close it just then. */
 const keepAliveMs = 72_000;

@@ -21,12 +21,7 @@ export interface FileHandle
 
 type Synchronous = Extract<keyof NodeFs, `${string}Sync` | 'constants'>;
 type WithCallback =
-  | (typeof descriptorCalls)[number]
-  | 'open'
-  | 'close'
-  | 'read'
-  | 'write'
-  | 'writev';
+  (typeof descriptorCalls)[number] | 'open' | 'close' | 'read' | 'write' | 'writev';
 
 /** The part of `node:fs` that I/O threads implement. */
 export interface FileSystem extends Pick<NodeFs, Synchronous | WithCallback> {
@@ -150,7 +145,7 @@ function handleOf(calls: ReturnType<typeof callbacksOn>, fd: number): FileHandle
     read: async (...args) => ({ bytesRead: await promised(calls.read, fd, ...args) }),
     write: async (...args) => ({ bytesWritten: await promised(calls.write, fd, ...args) }),
     async writeFile(bytes) {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const step = bytes.subarray(at, at + writeFileStepBytes);
         at += await promised<number>(calls.writev, fd, [step], null);
       }

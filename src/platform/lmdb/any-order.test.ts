@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
 import type { QuorateError } from '../../base/errors.ts';
@@ -229,7 +229,7 @@ const known: [boolean, Step[]][] = [
 
 test("an LMDB store's operations are atomic and take effect in order, for random sequences of operations and failures", async () => {
   let runs = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.boolean(),
     fc.array(steps, { maxLength: 25, size: 'max' }),
     async (isOld, taken) => {

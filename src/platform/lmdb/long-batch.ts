@@ -202,7 +202,7 @@ function encodeChunk(records: readonly StoreWrite[], arena: ByteArena): Uint8Arr
 
 function* recordsOf(chunk: Uint8Array): Generator<StoreWrite, void> {
   const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
-  for (let at = 0; at < chunk.length; ) {
+  for (let at = 0; at < chunk.length;) {
     const from = at + headBytes;
     const valueFrom = from + view.getUint16(at);
     const length = view.getUint32(at + 2);

@@ -65,7 +65,7 @@ export class PageFile {
 
   /** Fills `into` from `position` on. */
   read(into: Uint8Array, position: number): void {
-    for (let done = 0; done < into.length; ) {
+    for (let done = 0; done < into.length;) {
       const count = fs.readSync(this.#descriptor, into, done, into.length - done, position + done);
       if (count === 0) throw this.corruptError(`it is truncated at ${this.sizeBytes} bytes`);
       done += count;

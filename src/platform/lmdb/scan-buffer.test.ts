@@ -60,7 +60,7 @@ test('streaming a store reads its records through a few buffers', async () => {
   const store = await filled();
   const copies = vi.spyOn(ByteAllocator.prototype, 'copyRange');
   onTestFinished(() => copies.mockRestore());
-  for (const stream = streamState(store, true); !stream.next().done; );
+  for (const stream = streamState(store, true); !stream.next().done;);
   expect(copies.mock.calls.length).toBeGreaterThanOrEqual(1_200);
   expect(new Set(copies.mock.results.map(({ value }) => value.buffer)).size).toBeLessThan(10);
 });

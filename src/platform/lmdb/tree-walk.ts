@@ -55,7 +55,7 @@ export function* walkTree(
       leaf.read(number, true);
       const bounds = { from, to, since: isFirstLeaf ? since : undefined };
       isFirstLeaf = false;
-      for (let index = 0; index < leaf.count; ) {
+      for (let index = 0; index < leaf.count;) {
         index = walkLeaf(leaf, index, bounds, { kind, wrong });
         yield;
       }

@@ -86,7 +86,7 @@ export const listQueues = rule({
       const { kvs } = view.scan(from, endOf(queuePrefix), { limit: 1, keysOnly: true });
       return kvs.map(({ key }) => latin1(key, queuePrefix.length).split('/')[0]!);
     }
-    for (let cursor = after ?? ''; ; ) {
+    for (let cursor = after ?? ''; ;) {
       const names = queueNames(view).slice(cursor, pageItemsMax);
       const readable = names.filter((name) => ownerOf(name) === name && mayRead(view, name));
       if (readable.length > 0 || names.length === 0) return readable;

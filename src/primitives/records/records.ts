@@ -259,7 +259,7 @@ export class Records {
     const cold = this.#cold;
     if (this.changes - this.#changesAtTrim > coldLimits.busyChanges) cold.length = 0;
     this.#changesAtTrim = this.changes;
-    for (let bytes = 0; cold.length > coldLimits.kept && bytes < coldLimits.bytesPerEntry; ) {
+    for (let bytes = 0; cold.length > coldLimits.kept && bytes < coldLimits.bytesPerEntry;) {
       const cached = cold.shift()!;
       if (!cached.isCold || cached.bytes > coldLimits.bytesPerEntry) continue;
       if (cold.includes(cached) || this.#young.get(cached.key) !== cached) continue;

@@ -416,7 +416,7 @@ function pageOutAll(items: Items, item: RecordItem, journal: Journal): void {
   journal.pages ??= [];
   journal.version = (journal.version ?? 0) + 1;
   const { pages, version } = journal;
-  for (let at = 0; at < steps.length; ) {
+  for (let at = 0; at < steps.length;) {
     const page: Step[] = [];
     const summary = { hashes: [], order: 0, size: 0, open: 0, version };
     while (at < steps.length && page.length < pageSteps && summary.size < pageSize) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -225,7 +225,7 @@ function voteReplies<Type extends 'vote-reply' | 'pre-vote-reply'>(type: Type) {
 
 const anyMessage: fc.Arbitrary<Message> = fc.oneof(...Object.values(messages));
 
-it('round-trips many messages in one buffer', () => {
+it('round-trips many messages in one buffer', async () => {
   const property = fc.property(fc.array(anyMessage, { maxLength: 8 }), (all) => {
     const writer = new ByteWriter(1);
     const messageWriter = new MessageWriter();
@@ -234,10 +234,10 @@ it('round-trips many messages in one buffer', () => {
     for (const message of all) expect(readMessage(reader)).toEqual(message);
     reader.end();
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
-it('decodes or rejects arbitrary bytes', () => {
+it('decodes or rejects arbitrary bytes', async () => {
   const start = fc.constantFrom(...examples).map((message) => encodeMessage(message));
   const input = fc.oneof(
     fc.uint8Array({ maxLength: 60 }),
@@ -250,7 +250,7 @@ it('decodes or rejects arbitrary bytes', () => {
       .tuple(start, start, fc.nat({ max: 40 }))
       .map(([one, other, at]) => Uint8Array.from([...one.subarray(0, at), ...other.subarray(at)])),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(input, (value) => expectMessageOrRefusal(value)),
     { numRuns: 3000 },
   );

@@ -225,7 +225,7 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
   }
 
   #receive(bytes: Uint8Array): void {
-    for (let from = 0; from < bytes.length && !this.over; ) {
+    for (let from = 0; from < bytes.length && !this.over;) {
       const end = this.#splitter?.end(bytes, from) ?? -1;
       if (end < 0) return this.#body.add(bytes.subarray(from));
       this.#body.add(bytes.subarray(from, end));

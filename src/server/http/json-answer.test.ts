@@ -6,7 +6,7 @@ import {
   ScalarType,
   toJson,
 } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fresh } from '../../../test/mvcc/actions.ts';
 import { get, put } from '../../../test/mvcc/requests.ts';
@@ -68,8 +68,8 @@ const answers = new Map(
   services.flatMap(({ methods }) => methods.map(({ output }) => [output.name, output] as const)),
 );
 
-test.each([...answers])('serializes %s like the protobuf library', (_name, schema) => {
-  fc.assert(
+test.each([...answers])('serializes %s like the protobuf library', async (_name, schema) => {
+  await fc.assert(
     fc.property(messages(schema), (message) => {
       const wanted = toJson(schema, message, { useProtoFieldName: true });
       expect(JSON.parse(text(jsonOf(schema, message)))).toEqual(wanted);

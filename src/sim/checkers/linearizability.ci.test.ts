@@ -1,7 +1,7 @@
 /**
  * Tests the linearizability checker on known good and bad histories, and its speed on a large one.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import {
@@ -292,7 +292,7 @@ describe('small histories', () => {
   const value = fc.integer({ min: 0, max: 2 });
   const runs = { numRuns: 1_000, seed: 7 };
 
-  it('of unversioned registers get the same verdict as a brute-force search', () => {
+  it('of unversioned registers get the same verdict as a brute-force search', async () => {
     const inputs = fc.oneof(fc.constant('read' as const), fc.record({ write: value }));
     const seen = { good: 0, bad: 0 };
     const judge = (rows: readonly Observed<Input, number>[]): void => {
@@ -300,11 +300,11 @@ describe('small histories', () => {
       seen[expected ? 'good' : 'bad']++;
       expect(checkLinearizable(register, rows).linearizable).toBe(expected);
     };
-    fc.assert(fc.property(smallHistories<Input, number>(inputs, value), judge), runs);
+    await fc.assert(fc.property(smallHistories<Input, number>(inputs, value), judge), runs);
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 
-  it('of versioned registers with swaps and additions get the same verdict as a brute-force search', () => {
+  it('of versioned registers with swaps and additions get the same verdict as a brute-force search', async () => {
     const key = fc.constant('k');
     const small = fc.integer({ min: 0, max: 3 });
     const inputs: fc.Arbitrary<RegisterInput> = fc.oneof(
@@ -323,11 +323,11 @@ describe('small histories', () => {
       expect(checkLinearizable(registerModel, rows).linearizable).toBe(expected);
       expect(checkLinearizable(withoutHint, rows).linearizable).toBe(expected);
     };
-    fc.assert(fc.property(smallHistories(inputs, outputs), judge), runs);
+    await fc.assert(fc.property(smallHistories(inputs, outputs), judge), runs);
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 
-  it('of counters get the same verdict as a brute-force search, when several unknown outcomes could explain a result', () => {
+  it('of counters get the same verdict as a brute-force search, when several unknown outcomes could explain a result', async () => {
     const counter: Model<number, number, number> = {
       initial: 0,
       step(state, by, output) {
@@ -343,7 +343,7 @@ describe('small histories', () => {
       expect(checkLinearizable(counter, rows).linearizable).toBe(expected);
     };
     const outputs = fc.integer({ min: 0, max: 5 });
-    fc.assert(fc.property(smallHistories(value, outputs), judge), runs);
+    await fc.assert(fc.property(smallHistories(value, outputs), judge), runs);
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 });

@@ -151,7 +151,7 @@ export function drawPlan(seed: number, options: PlanOptions = {}): Plan {
   const kinds = chosen.length > 0 ? chosen : allowed;
   const faults: PlannedFault[] = [];
   if (kinds.length > 0) {
-    for (let atMs = meanMs * random.fraction(); atMs < faultyMs; ) {
+    for (let atMs = meanMs * random.fraction(); atMs < faultyMs;) {
       const fork = random.fork();
       const dice = [fork.fraction(), fork.fraction(), fork.fraction()] as const;
       const forMs = Math.round(durationMsMax * fork.fraction() ** 2) + 20;

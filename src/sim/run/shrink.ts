@@ -40,7 +40,7 @@ export async function shrink(
     const earlierFaults = plan.faults.filter(({ atMs }) => atMs <= failed.atMs);
     await tryWith({ ...plan, faults: earlierFaults, faultyMs: endMs });
   }
-  for (let parts = 2; plan.faults.length > 0; ) {
+  for (let parts = 2; plan.faults.length > 0;) {
     const size = Math.ceil(plan.faults.length / parts);
     let smaller = false;
     for (let from = 0; from < plan.faults.length && !smaller; from += size) {

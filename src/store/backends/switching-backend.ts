@@ -232,7 +232,7 @@ export class SwitchingBackend extends Backend {
    */
   override async *backup(): AsyncGenerator<Uint8Array, void> {
     const limits = { signal: new CancelController(), timeoutMs: Number.POSITIVE_INFINITY };
-    for (let hasBegun = false; ; ) {
+    for (let hasBegun = false; ;) {
       const backend = await this.#forward(limits, false, async (current) => current);
       try {
         for await (const chunk of backend.backup()) {

@@ -161,7 +161,7 @@ export class Link {
     this.#isSending = true;
     const client = this.#client;
     await this.#nextTurn();
-    for (let failures = 0; !this.#queue.isEmpty && !client.closed.aborted; ) {
+    for (let failures = 0; !this.#queue.isEmpty && !client.closed.aborted;) {
       try {
         this.#session ??= await this.#open();
         await this.#sendBatch(this.#session);

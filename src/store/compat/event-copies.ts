@@ -102,7 +102,7 @@ export async function deletingCopies<Result>(
   const { queue, id, formerId = id } = run;
   const events: ItemEvent[] = [];
   // The worker's own records do not show which events have gone back to the run since it read them.
-  for (let page: number | undefined = 0; page !== undefined; ) {
+  for (let page: number | undefined = 0; page !== undefined;) {
     const part: JournalPart = (await core.executor.run(readJournal, { queue, id, page })).value;
     for (const { name, eventKey, result } of part.steps.filter(hasCopy).filter(isRead))
       events.push({ queue, id: formerId, name, idempotencyKey: eventKey, value: result! });

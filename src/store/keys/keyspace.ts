@@ -188,7 +188,7 @@ export class Keyspace<Value, Given = Value> {
     try {
       for (let { key, rangeEnd } of this.#ranges.writtenParts(options)) {
         const pager = new Pager(deletedAtOnce);
-        for (let more = true; more; ) {
+        for (let more = true; more;) {
           // Find the end of the batch. Long keys may take several pages, but are deleted in one
           // request.
           let end = key;
@@ -287,7 +287,7 @@ export class Keyspace<Value, Given = Value> {
     const pager = new Pager(listedAtOnce);
     const { keyListings, clock } = this.#core;
     const order = reverse ? ({ sortOrder: 'descend' } as const) : {};
-    for (let left = limit; left > 0; ) {
+    for (let left = limit; left > 0;) {
       const page = await pager.read(left, (count) =>
         this.#core.client.page(
           rangeRequest(key, { end: rangeEnd, limit: count, revision, ...order }),

@@ -55,7 +55,7 @@ export async function removeDeletedData(
   limits: Limits,
 ): Promise<void> {
   const { key, rangeEnd: end } = rangeOf(prefix + dataFolder);
-  for (let from = key; ; ) {
+  for (let from = key; ;) {
     const request = rangeRequest(from, { end, limit: 1, keysOnly: true });
     const [first] = (await core.client.range(request, limits)).kvs;
     if (first === undefined) return;
@@ -72,7 +72,7 @@ async function removeUnlessCurrent(
   limits: Limits,
 ): Promise<void> {
   const { key, rangeEnd: end } = rangeOf(generationPrefix(prefix, generation));
-  for (let from = key; ; ) {
+  for (let from = key; ;) {
     const head = await currentHead(core, prefix, limits);
     if (head?.generation === generation) return;
     const request = rangeRequest(from, { end, limit: pageKeys, keysOnly: true });

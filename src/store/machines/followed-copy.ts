@@ -129,7 +129,7 @@ export class FollowedCopy {
     const { client, keyListings } = this.#core;
     const { key, rangeEnd: end } = rangeOf(folder);
     const pager = new Pager(pageKeysMax);
-    for (let from = key; ; ) {
+    for (let from = key; ;) {
       const { kvs, more } = await pager.read(pageKeysMax, (limit) =>
         client.page(rangeRequest(from, { end, limit }), { signal: this.ended }),
       );

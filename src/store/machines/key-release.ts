@@ -12,7 +12,7 @@ import { MachineCall } from './machine-call.ts';
 
 /** Safe to repeat. */
 export async function releaseKeys(core: Core, committer: Committer, work: string): Promise<void> {
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     const receiver = new FieldReceiver<boolean, 'value'>('value');
     const call = new KeyRelease(work, receiver);
     if (core.executor.track(call, {})) committer.add(call);

@@ -42,7 +42,7 @@ export const listedMachinesMax = 100;
 export async function storedMachines(core: Core): Promise<StoredMachine[]> {
   const { key, rangeEnd: end } = rangeOf(machinesPrefix);
   const machines: StoredMachine[] = [];
-  for (let from = key; machines.length < listedMachinesMax; ) {
+  for (let from = key; machines.length < listedMachinesMax;) {
     const [kv] = (await core.client.range(rangeRequest(from, { end, limit: 1, keysOnly: true })))
       .kvs;
     if (kv === undefined) break;

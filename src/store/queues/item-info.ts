@@ -139,7 +139,7 @@ export async function queueInfo(
 
 export async function allQueues(core: Core, options: CallOptions): Promise<QueueInfo[]> {
   const queues: QueueInfo[] = [];
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const names: readonly string[] = (await core.executor.run(listQueues, { after }, options))
       .value;
     if (names.length === 0) return queues;
@@ -221,7 +221,7 @@ async function unabridged<Value>(
 ): Promise<readonly Step[]> {
   if (!steps.some(({ isAbridged }) => isAbridged)) return steps;
   const whole = new Map<string, Step>();
-  for (let page: number | undefined = 0; page !== undefined; ) {
+  for (let page: number | undefined = 0; page !== undefined;) {
     const part: JournalPart = (await core.executor.run(readJournal, { queue, id, page })).value;
     for (const step of part.steps) whole.set(keyOf(step), step);
     page = part.next;

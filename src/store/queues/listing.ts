@@ -46,7 +46,7 @@ export async function* listOf<Value>(
     throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
   checkNumber('limit', options.limit);
   let cursor = strictly('after', options.after, (_, given) => positionOf(state, given));
-  for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0; ) {
+  for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0;) {
     const limit = Math.min(left, pageItems);
     const args = { queue, state, cursor, limit, reverse: Boolean(options.reverse) };
     const reply: Reply<Page> = await core.executor.run(listItems, args, options);

@@ -50,7 +50,7 @@ export async function purgeQueue(
     } while (until !== undefined);
     // In this order, a call that becomes due meanwhile is not missed.
     for (const calls of ['delayed', 'waiting'] as const)
-      for (let after: string | null = ''; trim !== undefined && after !== null; ) {
+      for (let after: string | null = ''; trim !== undefined && after !== null;) {
         const args = { queue, state: trim, calls, after };
         const reply: Reply<string | null> = await executor.run(trimNotices, args, options);
         after = reply.value;

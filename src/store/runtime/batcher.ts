@@ -131,7 +131,7 @@ export class Batcher {
     const window = this.#window;
     this.#running = true;
     let wasAnswered = false;
-    for (let failures = 0; window.length > 0 || this.#queue.first !== undefined; ) {
+    for (let failures = 0; window.length > 0 || this.#queue.first !== undefined;) {
       if (window[0]?.attempt === undefined) {
         await endOfTurn(client.clock);
         while (this.#writes && client.held !== undefined) await client.held;
@@ -337,7 +337,7 @@ export class Batcher {
     const splits = this.#writes && cluster.has('pipelined-batches');
     let json = '';
     let claimsLeft = cluster.has('guarded-batches') ? batchCallsMax : unguardedClaimsMax;
-    for (let size = 0; calls.length < this.#callsMax && !work.isFull; ) {
+    for (let size = 0; calls.length < this.#callsMax && !work.isFull;) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
       if (call.rule.name === claimItems.name && claimsLeft-- === 0) break;

@@ -121,7 +121,7 @@ export class Session {
     const client = this.#client;
     const intervalMs = this.#ttlMs * renewalInterval;
     const signal = this.lost;
-    for (let sentMs = grantedMs; ; ) {
+    for (let sentMs = grantedMs; ;) {
       await client.rest(sentMs + intervalMs - client.clock.monotonicMs(), signal);
       const ttlSeconds = await client.persist({ action: 'renew the session', signal }, () =>
         client.retry({ timeoutMs: intervalMs, signal }, (limits) => {

@@ -112,7 +112,7 @@ export class Counters {
     const { client, executor } = this.#core;
     const { head, counterPrefix } = this.#layout;
     const end = toBytes(`${counterPrefix}~`);
-    for (let from = counterPrefix; executor.cluster.has('freed-counters'); ) {
+    for (let from = counterPrefix; executor.cluster.has('freed-counters');) {
       const request = { end, keysOnly: true, limit: listedPerPage };
       const { kvs, more } = await client.page(rangeRequest(toBytes(from), request), limits);
       const used = kvs.map(({ key }) => latin1(key));

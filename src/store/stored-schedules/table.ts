@@ -167,7 +167,7 @@ export async function scheduledQueues({ client }: Core): Promise<string[]> {
   const prefix = keyBytes(`${ownPrefix}stored-schedule/`);
   const options = { end: prefixEnd(prefix)!, limit: 1, keysOnly: true };
   const names: string[] = [];
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const [first] = (await client.page(rangeRequest(from, options))).kvs;
     if (first === undefined) return names;
     const name = nameOfWire(latin1(first.key, prefix.length).split('/', 1)[0]!);

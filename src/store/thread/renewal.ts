@@ -54,7 +54,7 @@ export function serveRenewals(
       const client = new RetryingClient(backend, intervalMs);
       stops.set(id, client.closed);
       // The first renewal is due at once, because the lease may have waited for the main thread.
-      for (let sentMs = sharedNowMs() - intervalMs; !client.closed.aborted; ) {
+      for (let sentMs = sharedNowMs() - intervalMs; !client.closed.aborted;) {
         await client.rest(sentMs + intervalMs - sharedNowMs());
         await client.persist({ action: 'renew the session on the worker thread' }, () =>
           client.retry({}, async (limits) => {

@@ -93,7 +93,7 @@ export class StepRecords {
   async load(epoch?: number): Promise<boolean> {
     const { frontier, header } = this;
     let first: JournalPart | undefined;
-    for (let page: number | undefined = 0; page !== undefined; ) {
+    for (let page: number | undefined = 0; page !== undefined;) {
       const part: JournalPart | undefined = await this.#read(frontier, header.version, page);
       if (part === undefined || (epoch !== undefined && part.epoch !== epoch)) return false;
       first ??= part;

@@ -1,5 +1,5 @@
 /** Malicious input is either decoded or dropped with a reason, and has no other effect. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { nodeCipher } from '../../../test/gossip/node-cipher.ts';
 import { decodeCompressed } from './decode-messages.ts';
@@ -112,10 +112,10 @@ function isCompound(packet: Uint8Array): boolean {
 }
 
 describe('packets', () => {
-  it('of arbitrary bytes are either decoded or dropped with a reason', () => {
+  it('of arbitrary bytes are either decoded or dropped with a reason', async () => {
     const encrypted = new PacketCodec(format, new Keyring([new Uint8Array(16)], nodeCipher()));
     const labelled = new PacketCodec({ ...format, label: 'x' }, noKeys);
-    fc.assert(
+    await fc.assert(
       fc.property(anyBytes(packets), (bytes) => {
         for (const by of [codec, encrypted, labelled]) {
           const { messages, dropped } = outcome(bytes, by);
@@ -173,9 +173,9 @@ describe('streams', () => {
     }
   };
 
-  it('are decoded, left waiting for more bytes, or rejected with a reason', () => {
+  it('are decoded, left waiting for more bytes, or rejected with a reason', async () => {
     const sealed = sealStream(pushPull, streamFormat, noKeys, true);
-    fc.assert(
+    await fc.assert(
       fc.property(
         anyBytes([pushPull, sealed]),
         fc.integer({ min: 1, max: 400 }),
@@ -236,7 +236,7 @@ describe('streams', () => {
 });
 
 describe("Serf's messages", () => {
-  it('are decoded or rejected with a reason', () => {
+  it('are decoded or rejected with a reason', async () => {
     const decoders = [
       decodeSerfMessage,
       decodeSerfState,
@@ -247,7 +247,7 @@ describe("Serf's messages", () => {
       decodeKeyResponse,
       decodeConflictResponse,
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(anyBytes([query, serfState]), (bytes) => {
         for (const decode of decoders) {
           try {
@@ -285,8 +285,8 @@ describe('msgpack', () => {
     expect(() => new MsgpackReader(Uint8Array.of(0xff)).uint()).toThrow('number-out-of-range');
   });
 
-  it('reads what it writes', () => {
-    fc.assert(
+  it('reads what it writes', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), fc.string({ unit: 'grapheme' }), fc.uint8Array(), (n, s, b) => {
         const writer = new MsgpackWriter(4);
         const reader = new MsgpackReader(
@@ -306,12 +306,12 @@ describe('msgpack', () => {
     );
   });
 
-  it('writes a string back with the bytes that it read, whether or not they are UTF-8', () => {
+  it('writes a string back with the bytes that it read, whether or not they are UTF-8', async () => {
     const edges = [
       0x41, 0x80, 0x8f, 0x90, 0xa0, 0xbd, 0xbf, 0xc0, 0xc2, 0xe0, 0xed, 0xef, 0xf0, 0xf4,
     ];
     const bytes = fc.array(fc.constantFrom(...edges), { maxLength: 60, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (list) => {
         const sent = new MsgpackWriter().raw(Uint8Array.from(list)).finish();
         const text = new MsgpackReader(sent).string(100);
@@ -325,12 +325,12 @@ describe('msgpack', () => {
 });
 
 describe('LZW', () => {
-  it('round-trips data, including after its table fills up', () => {
+  it('round-trips data, including after its table fills up', async () => {
     const words = fc.constantFrom(
       ...[1, 2, 3].map((fill) => new Uint8Array(fill * 700).fill(fill)),
     );
     const long = fc.array(fc.oneof(words, fc.uint8Array({ maxLength: 900 })), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(long, (pieces) => {
         const bytes = Uint8Array.from(Buffer.concat(pieces));
         expect(lzwDecompress(lzwCompress(bytes), 2 ** 20)).toEqual(bytes);

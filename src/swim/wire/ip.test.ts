@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatIp, parseIp } from './ip.ts';
 
@@ -32,12 +32,12 @@ describe('addresses', () => {
     expect(parseIp(text)).toBeUndefined();
   });
 
-  it('round-trip through text', () => {
+  it('round-trip through text', async () => {
     const size = fc.constantFrom(4, 16);
     const bytes = size.chain((length) =>
       fc.uint8Array({ minLength: length, maxLength: length, max: 3 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (raw) => {
         expect(parseIp(formatIp(raw))).toEqual(raw);
       }),

@@ -19,7 +19,7 @@ export function textOf(raw: Uint8Array): string {
     if (!text.includes('\ufffd')) return text;
   }
   let text = '';
-  for (let at = 0; at < raw.length; ) {
+  for (let at = 0; at < raw.length;) {
     const byte = raw[at]!;
     const length = sequenceLength(raw, at);
     if (length > 1) text += decoder.decode(raw.subarray(at, at + length));

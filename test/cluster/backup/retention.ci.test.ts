@@ -105,7 +105,7 @@ test('plain text leaves the bucket once a key is set, and the status says so', a
 
 test('no coordinator has to live for long', async () => {
   const { cluster } = await withDeleted();
-  for (const untilMs = cluster.world.nowMs + boundMs + 5_000; cluster.world.nowMs < untilMs; ) {
+  for (const untilMs = cluster.world.nowMs + boundMs + 5_000; cluster.world.nowMs < untilMs;) {
     const [old] = cluster.running;
     await cluster.scaleUp(1, options);
     await cluster.run(cluster.stop(old!));

@@ -19,7 +19,7 @@ async function acrossThreads(spec: Bucket | BucketOptions, moves: number[] = [])
   const end = (port: MessagePort) => ({
     post(message: unknown, moved: readonly ArrayBuffer[] = []) {
       moves.push(...moved.map((buffer) => buffer.byteLength));
-      port.postMessage(message, moved);
+      port.postMessage(message, [...moved]);
     },
     onMessage: (listener: (message: unknown) => void) => void port.on('message', listener),
   });

@@ -149,9 +149,9 @@ if (process.env.QUORATE_IN_NAMESPACE) {
         '--no-audit',
         '--no-fund',
         '--ignore-scripts',
-        '@google-cloud/storage@9.0.0',
+        '@google-cloud/storage@9.1.0',
         '@azure/storage-blob@12.34.0',
-        'azurite@3.37.0',
+        'azurite@3.38.0',
       );
       project.run('env', [
         `GOBIN=${tools}`,

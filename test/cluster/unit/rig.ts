@@ -109,7 +109,7 @@ export class Rig {
 
   /** Lets time pass until the condition holds. */
   async until(condition: () => unknown, limitMs = 10_000): Promise<void> {
-    for (const sinceMs = this.elapsedMs; !(await condition()); ) {
+    for (const sinceMs = this.elapsedMs; !(await condition());) {
       const waitedMs = this.elapsedMs - sinceMs;
       if (waitedMs >= limitMs) throw new Error(`${condition} is still false after ${limitMs} ms`);
       await this.pass(Math.ceil((waitedMs + 1) / 50));

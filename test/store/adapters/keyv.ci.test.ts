@@ -15,7 +15,7 @@ project.npm('init', '-y');
 // Install only what the suite imports. Its other dependencies (Vitest, a database) are unpinned.
 project.npm(
   ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'],
-  ...['keyv@5.6.0', `keyv-6@npm:${orNewest('keyv@6.2.0')}`],
+  ...['keyv@5.6.0', `keyv-6@npm:${orNewest('keyv@6.3.0')}`],
   ...['bignumber.js@9.3.1', 'json-bigint@1.0.0', 'timekeeper@2.3.1'],
 );
 cpSync(project.unpack('@keyv/test-suite@2.1.2'), project.tool('@keyv', 'test-suite'), {

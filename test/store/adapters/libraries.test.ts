@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import express, { type Express } from 'express';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
-import Keyv from 'keyv';
+import Keyv from 'keyv-5';
 import { schedule } from 'node-cron';
 import { createStorage } from 'unstorage';
 import { afterEach, beforeEach, expect, test } from 'vitest';

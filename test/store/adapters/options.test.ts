@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import session from 'express-session';
-import Keyv from 'keyv';
+import Keyv from 'keyv-5';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { RateLimitStore } from '../../../src/express-rate-limit.ts';
 import { sessionStore } from '../../../src/express-session.ts';

@@ -1,5 +1,5 @@
 /** Mistakes that warn once, and that a strict machine rejects. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { compareKeys, type Key } from '../../../src/machine/key.ts';
@@ -110,7 +110,7 @@ describe('a change after set()', () => {
     const t = await open(true);
     await t.run(({ entries }) => {
       const [scratch, replaced, deleted] = [{ n: 0 }, { n: 0 }, { n: 0 }];
-      for (; scratch.n < 3; ) entries.set(++scratch.n, scratch);
+      for (; scratch.n < 3;) entries.set(++scratch.n, scratch);
       entries.set('a', replaced).set('a', null).set('b', deleted).delete('b');
       replaced.n = deleted.n = 1;
     });
@@ -151,8 +151,9 @@ describe('range()', () => {
     const part = fc.oneof(fc.constantFrom<Key>('a', 'aa', 1, ['a'], deepest));
     const prefix = fc.oneof(text, fc.array(part, { maxLength: 2 }));
     const key = fc.oneof(prefix, fc.constantFrom<Key>(1, true, new Uint8Array(0)));
+    const sampled = await fc.sample(key, { numRuns: 500, seed: 1 });
     await t.run(({ entries }) => {
-      for (const each of fc.sample(key, { numRuns: 500, seed: 1 })) entries.set(each, null);
+      for (const each of sampled) entries.set(each, null);
     });
     const keys = await t.queries.range({});
     const startsWith = (each: Key, start: string | Key[]) =>
@@ -163,7 +164,7 @@ describe('range()', () => {
       { prefix, from: key, to: key, reverse: fc.boolean(), limit: fc.nat(9) },
       { requiredKeys: ['prefix'] },
     );
-    for (const range of fc.sample(ranges, { numRuns: 300, seed: 1 })) {
+    for (const range of await fc.sample(ranges, { numRuns: 300, seed: 1 })) {
       const found = keys.filter(
         (each) =>
           startsWith(each, range.prefix!) &&

@@ -117,7 +117,7 @@ it.each([
     const t = new RuleRig();
     if (bytes === 1) pushAll(t, count);
     else for (const at of numbers(count)) t.push(`${at}`, {}, new Uint8Array(2 * bytes));
-    for (let at = 0; at < count; )
+    for (let at = 0; at < count;)
       at += t.batch(
         numbers(count - at).map((more) => ['cancel', { queue, id: `${at + more}` }, 0]),
       ).length;

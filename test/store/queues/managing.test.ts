@@ -110,7 +110,7 @@ describe('list()', () => {
       await t.queue.pushMany(
         numbers(25).map((value) => ({ value, id: `é/${value}`, priority: value % 2 })),
       );
-      for (let after: string | undefined, more = true; more; ) {
+      for (let after: string | undefined, more = true; more;) {
         const page = await all(t.remote.list('waiting', { after, limit: 10, reverse }));
         t.seen.push(...page.map(({ value }) => value));
         after = page.at(-1)?.cursor;

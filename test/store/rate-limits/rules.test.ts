@@ -1,5 +1,5 @@
 /** The edges of hit counts, and of the rules that match a rate-limit call to the windows of its key. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { countHits, type Hit } from '../../../src/primitives/hit-count.ts';
 import { takeLimit } from '../../../src/primitives/limit.ts';
@@ -224,7 +224,7 @@ describe('choosing the window for a limit() call, whose perMs is either constant
   );
 });
 
-it('the shortcut for a key with one window gives the same results and state as matching windows', () => {
+it('the shortcut for a key with one window gives the same results and state as matching windows', async () => {
   const call = fc.tuple(
     fc.constantFrom(0, 0, 1, 300, 999, 1_000),
     fc.constantFrom(5, 5, 5, 6),
@@ -248,5 +248,5 @@ it('the shortcut for a key with one window gives the same results and state as m
     });
     expect(short).toEqual(general);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });

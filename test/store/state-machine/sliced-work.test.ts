@@ -154,7 +154,7 @@ it('prepares a flush in small slices, and lets the flush pause until the next on
   for (const _ of numbers(200)) t.push();
   const { prepare, flush } = t.machine.kept!;
   const { records } = t.machine.store;
-  for (let isLeft = true; isLeft; ) {
+  for (let isLeft = true; isLeft;) {
     const { writes } = records;
     isLeft = prepare!(false);
     expect(records.writes - writes).toBeLessThanOrEqual(7);

@@ -92,6 +92,20 @@ export function assertionTexts(project: Project): string[] {
     );
 }
 
+/** fast-check runs a property asynchronously, so a test that does not wait for it checks nothing. */
+export function awaitedProperties(project: Project): string[] {
+  const notAwaited = /(?<!await )\bfc\.(assert|check)\(/;
+  return [...project.files]
+    .filter(([path]) => isModule(path) && !path.startsWith('test/tidy/'))
+    .flatMap(([path, text]) =>
+      text
+        .split('\n')
+        .flatMap((line, index) =>
+          notAwaited.test(line) ? [`${path}:${index + 1} a property is not awaited`] : [],
+        ),
+    );
+}
+
 /** What must not be committed. The patterns are written so that they do not match themselves. */
 const words: readonly (readonly [RegExp, string])[] = [
   [/\b(TO[D]O|FIX[M]E|XX[X])\b/, 'unfinished work'],

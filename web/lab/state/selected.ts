@@ -2,9 +2,7 @@
 import { signal } from '@preact/signals';
 
 export type Selected =
-  | { readonly member: string }
-  | { readonly between: readonly [string, string] }
-  | undefined;
+  { readonly member: string } | { readonly between: readonly [string, string] } | undefined;
 
 export const selected = signal<Selected>(undefined);
 

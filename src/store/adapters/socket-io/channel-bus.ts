@@ -134,7 +134,7 @@ export class ChannelBus implements MessageBus {
   async #read(signal: AbortSignal): Promise<void> {
     const { client, tasks } = this.#core;
     const onGap = (): void => this.#listener.resumed();
-    for (let failures = 0; !signal.aborted && !tasks.ending.aborted; ) {
+    for (let failures = 0; !signal.aborted && !tasks.ending.aborted;) {
       try {
         const batches = this.#channel.subscribe({ signal, onGap });
         // The iterator reports the same error.

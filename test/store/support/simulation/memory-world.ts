@@ -49,7 +49,7 @@ export class MemoryWorld implements WorkloadHost {
   }
 
   async run(durationMs: number): Promise<void> {
-    for (const endMs = this.nowMs + durationMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + durationMs; this.nowMs < endMs;) {
       await this.#pass(3_000 * this.random.fraction());
       const instances = [...this.#instances.values()];
       const chosen = instances[this.random.below(instances.length)]!;
