@@ -7,6 +7,7 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import type { Codec, Method } from '../grpc/method.ts';
+import { markRemoverOf } from './byte-order-marks.ts';
 import {
   decodeDeleteRangeRequest,
   decodePutRequest,
@@ -68,12 +69,15 @@ function codecOf<Message extends DescMessage>(schema: Message): Codec<MessageSha
   const readByHand = decoders.get(schema) as
     | ((bytes: Uint8Array) => MessageShape<Message> | undefined)
     | undefined;
+  const removeMarks = markRemoverOf(schema);
+  function read(bytes: Uint8Array): MessageShape<Message> {
+    const message = fromBinary(schema, bytes);
+    removeMarks(message);
+    return message;
+  }
   return {
     encode: byHand ?? ((message) => toBinary(schema, message)),
     reservesPrefix: byHand !== undefined,
-    decode:
-      readByHand === undefined
-        ? (bytes) => fromBinary(schema, bytes)
-        : (bytes) => readByHand(bytes) ?? fromBinary(schema, bytes),
+    decode: readByHand === undefined ? read : (bytes) => readByHand(bytes) ?? read(bytes),
   };
 }
