@@ -87,8 +87,8 @@ const workerFlags = [
   '--max-semi-space-size=64',
   '--initial-old-space-size=512',
 ];
-/** Vitest and fast-check need built-ins that Node 20 lacks. test/package runs some tests on it. */
-const polyfills = nodeMajor === 20 ? ['--require=core-js/stable'] : [];
+/** test/package runs some tests on Node 20, which lacks the iterator helpers that fast-check needs. */
+const polyfills = nodeMajor === 20 ? ['--require=core-js/stable/iterator'] : [];
 /**
  * Settings for tests that share processes. All property tests do, so only these load fast-check.
  */

@@ -15,7 +15,7 @@ interface Run {
 export function runVitest({ node, root, files, results, env: more }: Run) {
   const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
-  // vitest.config.ts loads the same into the workers of a Node that needs it.
+  // Vitest needs them on Node 20. They reach neither its workers nor the programs that tests start.
   const polyfills = '--require=core-js/stable';
   const args = [polyfills, script, 'run', ...files, `--reporter=${reporter}`];
   const env = {
