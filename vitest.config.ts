@@ -97,6 +97,10 @@ const sharing = {
   setupFiles: ['test/soak/property-seed.ts', 'test/runner/shared-process.ts'],
   execArgv: tunesV8 ? workerFlags : [],
 };
+const sharingSimulations = {
+  ...sharing,
+  setupFiles: [...sharing.setupFiles, 'test/runner/no-requests.ts'],
+};
 const sharingRealTime = {
   ...sharing,
   setupFiles: [...sharing.setupFiles, 'test/runner/no-simulations.ts'],
@@ -156,7 +160,7 @@ function projects(): TestProjectInlineConfiguration[] {
     ];
   }
   return [
-    project('computing', { include: computing, exclude: left, ...sharing }),
+    project('computing', { include: computing, exclude: left, ...sharingSimulations }),
     project('serving', {
       include: serving,
       exclude: [...left, ...computing, ...simulating],

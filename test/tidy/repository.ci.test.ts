@@ -27,6 +27,7 @@ const startedByPath = [
   'test/cluster/rigs/run-seeds.ts',
   'test/soak/property-seed.ts',
   'test/runner/byte-equality.ts',
+  'test/runner/no-requests.ts',
   'test/runner/no-simulations.ts',
   'test/runner/shared-process.ts',
 ];

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import type { KvCommand } from '../../src/mvcc/command.ts';
 import type { TxnOperation } from '../../src/mvcc/request.ts';
-import { EtcdProcess, hasEtcd } from '../etcd/etcd-process.ts';
-import { ModelWorld } from './model-world.ts';
+import { ModelWorld } from '../mvcc/model-world.ts';
+import { EtcdProcess, hasEtcd } from './etcd-process.ts';
 
 const etcds: EtcdProcess[] = [];
 afterEach(async () => {
