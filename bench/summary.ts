@@ -64,7 +64,7 @@ async function printStores(systems: readonly System<WorkerCommand>[]): Promise<v
   if (!only.test('Job')) return;
   const jobNames = names.map((name) => (name === 'Quorate' ? name : `BullMQ, ${name}`));
   await withSystems<WorkerCommand, void>(worker, hasPostgres() ? [postgres] : [], (more) =>
-    printStoreRow('Job', [...jobNames, 'BullMQ 6, Postgres'], [...systems, ...more]),
+    printStoreRow('Job', [...jobNames, 'BullMQ, Postgres'], [...systems, ...more]),
   );
 }
 

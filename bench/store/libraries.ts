@@ -5,23 +5,25 @@ import { join } from 'node:path';
 import { libraries } from './processes.ts';
 
 const packages = Object.entries({
-  bullmq: '5',
-  // Only BullMQ 6 can use Postgres.
-  'bullmq-6': 'npm:bullmq@6',
+  bullmq: '6',
   pg: '8',
-  ioredis: '5',
+  ioredis: '6',
   redis: '6',
-  'connect-redis': '9',
+  'connect-redis': '11',
   'rate-limit-redis': '6',
   'rate-limiter-flexible': '11',
-  '@dbos-inc/dbos-sdk': '4',
+  '@dbos-inc/dbos-sdk': '5',
   '@socket.io/redis-streams-adapter': '0.3',
 });
-const manifestOf = (name: string): string => join(libraries, 'node_modules', name, 'package.json');
 
-/** Installs the libraries if any is missing, and prints their versions. */
+function installedVersionOf(name: string): string | undefined {
+  const manifest = join(libraries, 'node_modules', name, 'package.json');
+  return existsSync(manifest) ? JSON.parse(readFileSync(manifest, 'utf8')).version : undefined;
+}
+
+/** Installs the libraries if any is missing or has another version, and prints their versions. */
 export function installLibraries(): void {
-  if (!packages.every(([name]) => existsSync(manifestOf(name)))) {
+  if (!packages.every(([name, line]) => installedVersionOf(name)?.startsWith(`${line}.`))) {
     const wanted = packages.map((each) => each.join('@'));
     execFileSync(
       'npm',
@@ -30,6 +32,5 @@ export function installLibraries(): void {
     );
   }
   console.log(`Node ${process.version}`);
-  for (const [name] of packages)
-    console.log(name, JSON.parse(readFileSync(manifestOf(name), 'utf8')).version);
+  for (const [name] of packages) console.log(name, installedVersionOf(name));
 }

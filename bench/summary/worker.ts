@@ -70,7 +70,7 @@ async function onRedis(): Promise<Client> {
 
 /** BullMQ's defaults, which give the queue and the worker a pool of connections each. */
 async function onPostgres(): Promise<Client> {
-  const { Queue, Worker, createPostgresBackend } = library('bullmq-6');
+  const { Queue, Worker, createPostgresBackend } = library('bullmq');
   const options = { connection: { ...connection, user: 'postgres', migrate: true } };
   const queue = new Queue('q', options, createPostgresBackend);
   await queue.waitUntilReady();
