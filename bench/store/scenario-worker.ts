@@ -25,7 +25,8 @@ export type WorkerCommand = {
   [Name in keyof Actions]: [Name, ...Parameters<Actions[Name]>];
 }[keyof Actions];
 
-const store = contender === 'quorate' || contender === 'etcd' ? await connectQuorate() : undefined;
+const usesQuorate = ['quorate', 'fixed', 'etcd'].includes(contender);
+const store = usesQuorate ? await connectQuorate() : undefined;
 const queue = store?.queue('q');
 const stepNames = ['reserve', 'charge', 'ship'];
 let orders = 0;

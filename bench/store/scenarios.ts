@@ -98,7 +98,8 @@ async function steps(): Promise<void> {
     for (const instance of [0, 1, 2]) await run(() => ['startSteps', instance]);
     return rateOf(await measure(run, 'steps', (ms) => ['steps', ms]));
   };
-  const released = { ...quorate, build: await releasedBuild('e5ad7aa') };
+  // Release 0.3 has no `cluster`.
+  const released = { contender: 'fixed', build: await releasedBuild('e5ad7aa') } as const;
   const [ours, before, dbos] = await inTurns([quorate, released, { contender: 'postgres' }], rate);
   const row = 'three-step runs/s, from start to result';
   print(row, ours!, 'DBOS on one Postgres', dbos!, '≥ 2');
