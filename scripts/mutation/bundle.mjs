@@ -21,7 +21,7 @@ await build({
   tsconfig: false,
   external: (id, importer) => importer !== undefined && /^[@a-z][\w-]/.test(id),
   transform: { target: 'node26' },
-  output: { file: 'bundle.mjs', codeSplitting: false },
+  output: { file: 'bundle.mjs', codeSplitting: false, keepNames: true },
 });
 writeFileSync('bundle.test.mjs', "import './bundle.mjs';");
 writeFileSync(

@@ -8,9 +8,10 @@ import { TestRunner } from 'vitest';
 const checkEveryMs = 100;
 const settlingTurns = 20;
 /**
- * A test on virtual time never leaves the event loop idle, so this many idle checks mean a hang.
+ * A test on virtual time leaves the event loop idle only while `advance()` waits for a handler that
+ * never ends, so this many idle checks mean a hang.
  */
-const idleChecksMax = 10;
+const idleChecksMax = 30;
 /** Several times what the slowest test needs, because sharing a core also raises CPU time. */
 const cpuMicrosecondsMax = 15_000_000;
 

@@ -49,8 +49,11 @@ const unsuitable = [
   'test/store/adapters/options.test.ts',
   'test/store/errors/causes.test.ts',
   'test/store/errors/invalid-input.test.ts',
+  'test/store/machines/slips.test.ts',
   'test/store/queues/second-package-copy.test.ts',
   'test/store/recovery/outages.test.ts',
+  'test/store/workflows/event-copies.test.ts',
+  'test/store/workflows/event-copy-limits.test.ts',
 ];
 const isQuickTest = (/** @type {string} */ file) =>
   isTest(file) && !/\.(ci|release|soak)\./.test(file);
