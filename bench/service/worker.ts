@@ -71,13 +71,14 @@ async function onRedis(): Promise<object> {
   const { Queue, Worker } = library('bullmq');
   const redis = await connectRedis();
   const client = await library('redis').createClient({ socket: connection }).connect();
+  // The package exports nothing to `require`, which can still load its ES module by path.
+  const { RedisStore } = library('./node_modules/connect-redis/dist/connect-redis.js');
   const sendCommand = (...args: string[]) => client.sendCommand(args);
   const [queue, backlog] = ['q', 'backlog'].map((name) => new Queue(name, { connection }));
   new Worker('q', async () => {}, { connection, concurrency: workers });
   return {
     limits: () => new (library('rate-limit-redis').RedisStore)({ sendCommand }),
-    sessions: () =>
-      session({ ...sessionOptions, store: new (library('connect-redis').RedisStore)({ client }) }),
+    sessions: () => session({ ...sessionOptions, store: new RedisStore({ client }) }),
     push: () => queue.add('job', { value }, { removeOnComplete: 10_000 }),
     async fill(keys: string[]) {
       await redis.mset(keys.flatMap((key) => [key, value]));
