@@ -4,7 +4,9 @@
  */
 import { type DescMessage, ScalarType } from '@bufbuild/protobuf';
 
-const withoutMark = (text: string): string => (text.startsWith('\ufeff') ? text.slice(1) : text);
+/** A number, because this character in the bundle would double the memory that its source takes. */
+const mark = 0xfeff;
+const withoutMark = (text: string): string => (text.charCodeAt(0) === mark ? text.slice(1) : text);
 
 /** Returns a function that changes a decoded message in place. No request nests its text. */
 export function markRemoverOf(schema: DescMessage): (message: Record<string, unknown>) => void {
