@@ -5,7 +5,7 @@ import { shortened } from '../../base/quoting.ts';
 
 const dayMs = 86_400_000;
 const explicitOffset = /(Z|[+-]\d\d:?\d\d)$/i;
-const leadingDay = /(?<=^\s*)([+-]\d{6}|\d{4})-\d\d-\d\d/;
+const leadingDay = /^(\s*)((?:[+-]\d{6}|\d{4})-\d\d-\d\d)/;
 const messageCharactersMax = 500;
 const wildcardHour = /^([*?]|0?0-23)(\/\d+)?$/;
 
@@ -110,9 +110,9 @@ export class Timetable {
 
 /** Croner rejects a date such as February 30. Stored schedules may have one, which means March 2. */
 function withDayRolledOver(text: string): string {
-  return text.replace(leadingDay, (day) => {
+  return text.replace(leadingDay, (whole, spaces: string, day: string) => {
     const ms = Date.parse(`${day}T00:00Z`);
-    return Number.isNaN(ms) ? day : new Date(ms).toISOString().split('T')[0]!;
+    return Number.isNaN(ms) ? whole : spaces + new Date(ms).toISOString().split('T')[0]!;
   });
 }
 

@@ -30,6 +30,14 @@ it.each([
   expect([times.pattern, times.next(0)]).toEqual([date, Date.parse(due)]);
 });
 
+it('reads a pattern with a million leading spaces in linear time', () => {
+  const startMs = performance.now();
+  const times = new Timetable(`${' '.repeat(1_000_000)}0 3 * * *`, 'UTC');
+  expect(times.next(0)).toBe(3 * 3_600_000);
+  // Quadratic time would be minutes.
+  expect(performance.now() - startMs).toBeLessThan(20_000);
+});
+
 it('a single date is due exactly once', () => {
   const times = new Timetable(new Date(before), zone);
   const atMs = Date.parse(before);
