@@ -1,4 +1,5 @@
 /** Serializes and parses recordings. Input is untrusted and fully validated before playback. */
+import { withoutByteOrderMark } from '../base/byte-order-mark.ts';
 import { QuorateError } from '../base/errors.ts';
 import { type Recorded, type Recording, recordingVersion } from './recording.ts';
 
@@ -25,7 +26,7 @@ export function decodeRecording(text: string): Recording {
   }
   let parsed: unknown;
   try {
-    parsed = JSON.parse(text.startsWith('\ufeff') ? text.slice(1) : text);
+    parsed = JSON.parse(withoutByteOrderMark(text));
   } catch {
     throw corrupt('not a cluster recording: it is not JSON');
   }

@@ -1,5 +1,6 @@
 /** Value formats: text, JSON, bytes and schema-validated JSON. */
 
+import { withoutByteOrderMark } from '../../base/byte-order-mark.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
@@ -102,8 +103,7 @@ export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<V
 
 /** Editors on Windows start files with a byte order mark, and `etcdctl put` passes it on. */
 function parseJson(bytes: Uint8Array): unknown {
-  const json = strictText(bytes);
-  return parseQuietly(json.startsWith('\uFEFF') ? json.slice(1) : json);
+  return parseQuietly(withoutByteOrderMark(strictText(bytes)));
 }
 
 /** Rejects a value that the schema would not accept when it is read back, such as a Date. */

@@ -2,6 +2,7 @@
  * The stored sessions, with their revisions. A session's record outlasts its expiry, and a destroyed one's
  * does not. So a request that read a session in time can still save it, yet cannot undo a logout.
  */
+import { withoutByteOrderMark } from '../../../base/byte-order-mark.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { rangeRequest } from '../../../mvcc/make-request.ts';
 import { toBytes } from '../../../primitives/byte-string.ts';
@@ -100,7 +101,7 @@ export class SessionMap<Value> extends TtlMap<Value> {
 
   /** @throws QuorateError `invalid-input` */
   parse(key: string, stored: string, revision: number): Found<Value> | undefined {
-    const text = stored.startsWith('\uFEFF') ? stored.slice(1) : stored;
+    const text = withoutByteOrderMark(stored);
     let kept: (Kept<Value> & Pick<Seen, 'settlesMs'>) | null;
     try {
       kept = JSON.parse(text);
