@@ -3,7 +3,7 @@
  * `cluster` option.
  */
 import { cloudOf } from '../ports/cloud-client.ts';
-import { disruptionBudget, installSteps, spreadConstraint } from './init-fragments.ts';
+import { disruptionBudget, installSteps, nodeImage, spreadConstraint } from './init-fragments.ts';
 
 /** Describes the application to deploy. */
 export interface App {
@@ -213,7 +213,7 @@ ${field('ZONE', "metadata.labels['topology.kubernetes.io/zone']")}`;
 }
 
 /** A Dockerfile for the application's image. */
-export function appDockerfile({ image = 'node:26-slim', script }: App): string {
+export function appDockerfile({ image = nodeImage, script }: App): string {
   return `# Save beside package.json and package-lock.json, and list node_modules and .env in .dockerignore.
 # All files are copied first, because local dependencies and install scripts may need them.
 # If such a script needs dev dependencies, remove --omit=dev.

@@ -1,5 +1,5 @@
 /** The files that `quorate init` writes. They pass settings in etcd's environment variables. */
-import { disruptionBudget, installSteps, spreadConstraint } from './init-fragments.ts';
+import { disruptionBudget, installSteps, nodeImage, spreadConstraint } from './init-fragments.ts';
 import type { Installation } from './installation.ts';
 
 /** Describes the deployment to generate. */
@@ -15,11 +15,7 @@ const clientPort = 2379;
 const peerPort = 2380;
 
 /** A Docker Compose file that runs the package installed next to it. */
-export function composeFile({
-  name = 'quorate',
-  members,
-  image = 'node:26-slim',
-}: Deployed): string {
+export function composeFile({ name = 'quorate', members, image = nodeImage }: Deployed): string {
   const names = Array.from({ length: members }, (_, at) => `${name}-${at + 1}`);
   const cluster = names.map((each) => `${each}=http://${each}:${peerPort}`).join();
   const services = names.map(
@@ -167,7 +163,7 @@ ${spreadConstraint(name, { over: 'kubernetes.io/hostname' })}
 }
 
 /** A Dockerfile for the image that the StatefulSet runs. */
-export function dockerfile({ image = 'node:26-slim' }: Deployed): string {
+export function dockerfile({ image = nodeImage }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 # If you install it from a tarball, keep that file beside package.json.
 ${installSteps(image, { files: 'package.json package-lock.json *.tgz' })}

@@ -1,5 +1,8 @@
 /** The fragments that the generated files of servers and of applications have in common. */
 
+/** The default of `--image`. */
+export const nodeImage = 'node:26-slim';
+
 /** A Kubernetes PodDisruptionBudget that lets one pod be evicted at a time. */
 export function disruptionBudget(name: string): string {
   return `apiVersion: policy/v1

@@ -12,6 +12,7 @@ import {
   kubernetesFile,
   systemdUnit,
 } from './init-files.ts';
+import { nodeImage } from './init-fragments.ts';
 import { findInstallation, type Installation } from './installation.ts';
 
 export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   generate deployment files for a cluster
@@ -22,7 +23,7 @@ export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   g
   dockerfile             a Dockerfile for the StatefulSet's image; save it next to package.json
   --name NAME            cluster name (quorate); for systemd, the member name (default)
   --members 3            number of members
-  --image IMAGE          container image (compose: node:26-slim, kubernetes: quorate)
+  --image IMAGE          container image (compose: ${nodeImage}, kubernetes: quorate)
   --initial-cluster NAME=URL,…   for systemd: the peer URLs of all members
   --out FILE             write to a new file instead of stdout
   --json                 print JSON that contains the generated text
