@@ -3,7 +3,7 @@
 /** One end of the connection between two threads. Messages arrive in order. */
 export interface ThreadPort {
   /** @param moved buffers in the message that the sender gives up, so they need not be copied */
-  post(message: unknown, moved?: readonly ArrayBuffer[]): void;
+  post(message: unknown, moved?: ArrayBuffer[]): void;
   onMessage(listener: (message: unknown) => void): void;
   /** Monotonic time with the same origin on every thread. */
   sharedNowMs(): number;

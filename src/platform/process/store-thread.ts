@@ -73,7 +73,7 @@ export function parentBoard(): CallBoard {
 
 function portOf(port: Worker | MessagePort): ThreadPort {
   return {
-    post: (message, moved = []) => port.postMessage(message, [...moved]),
+    post: (message, moved = []) => port.postMessage(message, moved),
     onMessage: (listener) => void port.on('message', listener),
     sharedNowMs: () => Number(process.hrtime.bigint() / 1_000_000n),
   };

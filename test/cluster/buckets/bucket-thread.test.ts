@@ -17,9 +17,9 @@ async function acrossThreads(spec: Bucket | BucketOptions, moves: number[] = [])
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const end = (port: MessagePort) => ({
-    post(message: unknown, moved: readonly ArrayBuffer[] = []) {
+    post(message: unknown, moved: ArrayBuffer[] = []) {
       moves.push(...moved.map((buffer) => buffer.byteLength));
-      port.postMessage(message, [...moved]);
+      port.postMessage(message, moved);
     },
     onMessage: (listener: (message: unknown) => void) => void port.on('message', listener),
   });
