@@ -100,6 +100,7 @@ const behavioursByRelease = {
     'waiting-for-newer-code',
   ],
   'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
+  'release-0.9': [],
 } as const satisfies Record<Release, readonly string[]>;
 
 /** A command, rule, message or format that members use only once its release is active. */

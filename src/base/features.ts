@@ -37,6 +37,7 @@ const featureNames = {
   'release-0.6': ['release-0.6'],
   'release-0.7': ['release-0.7'],
   'release-0.8': ['release-0.8'],
+  'release-0.9': ['release-0.9'],
 } as const;
 
 /** A release that changed what members log or send. */

@@ -85,7 +85,7 @@ describe.each(buckets)('a bucket of release $release', ({ unpacked }) => {
 });
 
 // rollback.ci.test.ts covers the releases that have a rollback window.
-test.for(sized({ short: releases.slice(3, 4), full: releases.slice(3, -1) }))(
+test.for(sized({ short: releases.slice(3, 4), full: releases.slice(3, 6) }))(
   'replicas of release %s are upgraded under load, with a rollback midway, and then scale to zero',
   async (release, context) => {
     const checkout = await releasedCheckout(context, release);

@@ -33,6 +33,7 @@ export const fixtures = [
   'b235f3d3',
   'c5ea54b4',
   '01d60b18',
+  '5f9d711c',
 ].map((release): Fixture => {
   const written = path.join(import.meta.dirname, 'written', release);
   return {

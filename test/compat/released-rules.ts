@@ -11,4 +11,5 @@ export const releasedRules: Readonly<Record<string, readonly string[]>> = {
     reruns run-complete run-continue step-postpone stopping`.split(/\s+/),
   'release-0.6': `claim-lost queue-lane-ready run-defer`.split(/\s+/),
   'release-0.7': `map-list send-or-start`.split(/\s+/),
+  'release-0.8': `cache-free reschedule`.split(/\s+/),
 };

@@ -25,6 +25,7 @@ export const releases = [
   'b235f3d3',
   'c5ea54b4',
   '01d60b18',
+  '5f9d711c',
 ] as const;
 export type Release = (typeof releases)[number];
 export const latestRelease = releases.at(-1)!;

@@ -1,4 +1,4 @@
-/** The rollback window, between this build, the latest release (`old`), 0.6 (`older`) and 0.5 (`oldest`). */
+/** The rollback window, between this build, 0.7 (`old`), 0.6 (`older`) and 0.5 (`oldest`). */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
 import { all } from '../store/support/virtual-cluster.ts';
-import { latestRelease, releasedCheckout } from './released.ts';
+import { releasedCheckout } from './released.ts';
 import { StoreLoad } from './store-load.ts';
 import { access } from './write-cluster.mjs';
 
@@ -29,7 +29,7 @@ async function platform(context: TestContext) {
   const checkouts = {
     oldest: await releasedCheckout(context, 'b235f3d3'),
     older: await releasedCheckout(context, 'c5ea54b4'),
-    old: await releasedCheckout(context, latestRelease),
+    old: await releasedCheckout(context, '01d60b18'),
     new: root,
   };
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-rollback-'));
@@ -267,7 +267,7 @@ test('the deadline survives new replicas and a restore, and then ends the window
   expect(printed).toContain(`0.7; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
-  await until('the end of the window', async () => (await status())?.release === '0.8');
+  await until('the end of the window', async () => (await status())?.release === '0.9');
   expect(await status()).not.toHaveProperty('rollback');
 });
 
@@ -337,7 +337,7 @@ test('an upgrade that skips a release can be rolled back to either', async (cont
     await store.close();
   }
   await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.8');
+  expect((await status())?.release).toBe('0.9');
 });
 
 test('an upgrade straight from 0.6 never runs at the level of 0.7', async (context) => {
@@ -349,12 +349,12 @@ test('an upgrade straight from 0.6 never runs at the level of 0.7', async (conte
     const { bytes } = (await (await openBucket(bucket)).bucket.get(recordKey))!;
     return JSON.parse(Buffer.from(bytes).toString()).laterUpgrades ?? [];
   };
-  await until('both windows', async () => (await marks()).length === 2);
+  await until('every window', async () => (await marks()).length === 3);
   const [first, second] = await marks();
   expect(first.sinceMs).toBe(second.sinceMs);
   const levels = new Set<string | undefined>();
   const ended = until('the end of the windows', async () =>
-    levels.add((await status())?.release).has('0.8'),
+    levels.add((await status())?.release).has('0.9'),
   );
   await Promise.all([ended, open('new', { rollbackWindowMs: 1_000 })]);
   expect(levels).not.toContain('0.7');
@@ -365,7 +365,7 @@ test('a replica with rollbackWindowMs: 0 ends the window before it is ready', as
   await (await open('old')).close();
   await open('new');
   await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.8');
+  expect((await status())?.release).toBe('0.9');
 });
 
 test('after finalize --release, the older release runs only as a client', async (context) => {
@@ -387,14 +387,14 @@ test('after finalize --release, the older release runs only as a client', async 
   };
   const abort = new AbortController();
   const waiting = open('old', {}, { logger, signal: abort.signal });
-  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.8 or newer')));
+  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.9 or newer')));
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'aborted' });
 
   await upgraded.close();
   await expect(open('old')).rejects.toMatchObject({ code: 'version-mismatch' });
   await open('new');
-  expect((await status())?.release).toBe('0.8');
+  expect((await status())?.release).toBe('0.9');
   expect(await client.counter('n').add()).toBe(2);
 });
 
@@ -403,7 +403,7 @@ test('a new cluster has no window, and an older member cannot claim its backup',
   const member = await (await entry('new', 'index')).openMember(optionsOf({}));
   onTestFinished(() => member.close());
   await member.ready();
-  expect((await member.clusterStatus()).release).toBe('0.8');
+  expect((await member.clusterStatus()).release).toBe('0.9');
   await member.close();
   await expect((await entry('old', 'index')).openMember(optionsOf({}))).rejects.toMatchObject({
     code: 'format-too-new',

@@ -72,7 +72,7 @@ test('assigns the first voters, and names two in the record', async (rig) => {
       clients: 0,
       failuresTolerated: 1,
       backupAgeMs: 0,
-      release: '0.8',
+      release: '0.9',
       epoch: 1,
       recoveries: 0,
     },
@@ -161,7 +161,7 @@ test('reports each role, and offers only the ready members and itself', async (r
   ]);
   expect(status).toMatchObject({
     failuresTolerated: 0,
-    release: '0.8',
+    release: '0.9',
     leaseMs: 900,
     lastRecovery: loss,
     recoveries: 2,
@@ -192,7 +192,7 @@ cases<[(fake: FakeMember) => unknown, number[]]>(
       roles: expect.anything(),
       clients: 0,
       failuresTolerated: 0,
-      release: '0.8',
+      release: '0.9',
     });
     await steps();
     expect(ask().status!.failuresTolerated).toBe(1);

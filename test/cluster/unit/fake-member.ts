@@ -4,7 +4,7 @@
  */
 import { vi } from 'vitest';
 import type { QuorateError } from '../../../src/base/errors.ts';
-import type { Release } from '../../../src/base/features.ts';
+import { type Release, releases } from '../../../src/base/features.ts';
 import { encodeJson } from '../../../src/base/json-bytes.ts';
 import { MemberControl } from '../../../src/cluster/member/member-control.ts';
 import { decodeRequest, type Report, type RolesRequest } from '../../../src/cluster/messages.ts';
@@ -33,7 +33,7 @@ export class FakeMember {
   readonly replicas = new Map<number, FakeGroup>();
   readonly system: FakeGroup;
   readonly group: FakeGroup;
-  releases: Release[] = ['release-0.4', 'release-0.5', 'release-0.6', 'release-0.7', 'release-0.8'];
+  releases: Release[] = releases.slice(releases.indexOf('release-0.4'));
   /** The disconnected members. */
   down: number[] = [];
   /** How long the others have been silent. */
