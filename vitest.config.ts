@@ -87,8 +87,6 @@ const workerFlags = [
   '--max-semi-space-size=64',
   '--initial-old-space-size=512',
 ];
-/** test/package runs some tests on Node 20, which lacks the iterator helpers that fast-check needs. */
-const polyfills = nodeMajor === 20 ? ['--require=core-js/stable/iterator'] : [];
 /**
  * Settings for tests that share processes. All property tests do, so only these load fast-check.
  */
@@ -108,8 +106,8 @@ const sharingRealTime = {
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 
 /**
- * If `NODE_EXTRA_CA_CERTS` is set, Node 20 parses every root certificate at startup, which triples
- * the startup time. Only npm needs them, so they are passed under another name (see `NewProject`).
+ * If `NODE_EXTRA_CA_CERTS` is set, Node parses those certificates at every start. Only npm needs
+ * them, so they are passed under another name (see `NewProject`).
  */
 const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
 /**
@@ -119,7 +117,7 @@ const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
  */
 const v8Flags = tunesV8
   ? [
-      nodeMajor === 20 ? '--interrupt-budget=1000000' : '--invocation-count-for-turbofan=30000',
+      '--invocation-count-for-turbofan=30000',
       '--no-turbo-inlining',
       '--min-semi-space-size=8',
       '--single-threaded-gc',
@@ -184,7 +182,6 @@ export default defineConfig({
   test: {
     projects: projects(),
     pool: 'forks',
-    execArgv: polyfills,
     setupFiles: ['test/runner/byte-equality.ts'],
     sequence: { sequencer: SlowestFirst },
     env,

@@ -67,10 +67,9 @@ const { Application, TSConfigReader } = await loadTypeDoc();
 const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const entryPoints = Object.values(exports).flatMap(({ types }) => (types ? join(root, types) : []));
 const tsconfig = join(cache, 'tsconfig.json');
-writeFileSync(
-  tsconfig,
-  JSON.stringify({ extends: '../../tsconfig.json', files: entryPoints, include: [] }),
-);
+// TypeScript 6 does not know the target and libraries that tsconfig.json names.
+const compilerOptions = { target: 'ESNext', module: 'NodeNext', strict: true, types: ['node'] };
+writeFileSync(tsconfig, JSON.stringify({ compilerOptions, files: entryPoints }));
 
 const readme = join(root, 'README.md');
 const pages = new Set([...linkedPages(readme), join(root, 'examples', 'README.md')]);

@@ -5,7 +5,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
-import { testNodeProblem } from './set-up/node-version.mjs';
 import { root } from './set-up/root.mjs';
 import { SetUpError, setUp } from './set-up.mjs';
 import { suites } from './test-runner/suites.mjs';
@@ -60,8 +59,6 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.e
 /** @type {import('./test-runner/verdict.mjs').SuiteResult[]} */
 const results = [];
 try {
-  const problem = testNodeProblem(root, process.versions.node);
-  if (problem !== undefined) throw new SetUpError(problem);
   await setUp();
   for (const suite of suites(options)) {
     console.log(`── ${suite.name}`);

@@ -20,9 +20,7 @@ interface ColdStartResults {
   readonly allCpuMs: number;
 }
 
-/** Node 24 and later optimize code sooner, so their target is lower. */
-const nodeMajor = Number(process.versions.node.split('.')[0]);
-const allCpuMsTarget = nodeMajor < 24 ? 1200 : 900;
+const allCpuMsTarget = 900;
 
 const lines: readonly (readonly [
   keyof ColdStartResults,

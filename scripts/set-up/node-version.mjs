@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 /**
  * @param {string} root
- * @param {string} version of the running Node, such as `20.19.0`
+ * @param {string} version of the running Node, such as `26.1.0`
  * @returns {string | undefined} an error message, or undefined if the version is supported
  */
 export function nodeVersionProblem(root, version) {
@@ -15,18 +15,6 @@ export function nodeVersionProblem(root, version) {
     return `package.json: engines.node must read ">=VERSION", not "${engines.node}".`;
   if (!isOlder(version, least)) return undefined;
   return `Quorate needs Node ${least} or newer; this is Node ${version}. See https://nodejs.org/.`;
-}
-
-/**
- * The test tools need a newer Node than the package does.
- * @param {string} root
- * @param {string} version of the running Node
- * @returns {string | undefined} an error message, or undefined if the tests can run
- */
-export function testNodeProblem(root, version) {
-  const least = readFileSync(join(root, '.node-version'), 'utf8').trim();
-  if (!isOlder(version, least)) return undefined;
-  return `Quorate's tests need Node ${least} or newer; this is Node ${version}. See https://nodejs.org/.`;
 }
 
 /**

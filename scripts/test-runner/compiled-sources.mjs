@@ -23,7 +23,7 @@ export function compileSources(folder) {
   for (const source of names.map((name) => join(sources, name)).filter(isSource)) {
     const { code, map, errors } = transformSync(source, readFileSync(source, 'utf8'), {
       tsconfig: false,
-      target: 'es2022',
+      target: 'node26',
       sourcemap: true,
       typescript: { rewriteImportExtensions: true, onlyRemoveTypeImports: true },
     });

@@ -20,7 +20,6 @@ export const sizedFiles = [
   'test/package/installed.release.test.ts',
   'test/package/nestjs.ci.test.ts',
   'test/package/newest.release.test.ts',
-  'test/package/node-versions.release.test.ts',
   'test/package/platforms.release.test.ts',
   'test/raft-properties/raft-properties.ci.test.ts',
   'test/real-disk/failing-calls.ci.test.ts',

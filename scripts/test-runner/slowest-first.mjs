@@ -16,7 +16,6 @@ export const slowFiles = [
   'cluster/deploys/processes',
   'package/installed',
   'package/limiters',
-  'package/oldest-node',
   'memory/idle-waiters',
   'docs/examples',
   'cli/printed-commands',

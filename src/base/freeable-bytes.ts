@@ -1,4 +1,3 @@
-/// <reference lib="es2024.arraybuffer" />
 /**
  * Large buffers that go back to the system as soon as they are done. An ordinary one waits for a full
  * garbage collection, and glibc then keeps its memory.

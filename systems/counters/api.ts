@@ -1,11 +1,20 @@
 /** The HTTP API: four paths, with JSON that preserves 64-bit integers. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { isLosslessNumber } from 'lossless-json';
 import type { TypedGroup } from 'quorate';
 import { HttpError, type HttpRequest, type Reply } from '../http-service/http-service.ts';
 import { type counters, largest, smallest } from './counters.ts';
 
 type Group = TypedGroup<typeof counters>;
+
+/** Reads each number as its digits, and writes a `bigint` as a number. */
+export const exactJson = {
+  parse: (text: string): unknown =>
+    JSON.parse(text, (_key, value, { source }) => (typeof value === 'number' ? source : value)),
+  stringify: (body: unknown): string =>
+    JSON.stringify(body, (_key, value) =>
+      typeof value === 'bigint' ? JSON.rawJSON(String(value)) : value,
+    ),
+};
 
 /** @param opened resolves to the group once it is open, or rejects after a timeout */
 export function apiOf(opened: () => Promise<Group>): (request: HttpRequest) => Promise<Reply> {
@@ -44,8 +53,7 @@ function optionsOf(headers: IncomingHttpHeaders): { readonly idempotencyKey?: st
 
 /** Reads a 64-bit integer field, given as a JSON number or a string. */
 function integer(body: Readonly<Record<string, unknown>>, name: 'key' | 'value'): bigint {
-  const field = body[name];
-  const text = isLosslessNumber(field) ? field.value : field;
+  const text = body[name];
   if (typeof text === 'string' && /^-?\d{1,19}$/.test(text)) {
     const value = BigInt(text);
     if (value >= smallest && value <= largest) return value;

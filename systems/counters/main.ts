@@ -4,10 +4,9 @@
  */
 import { mkdirSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { parse, stringify } from 'lossless-json';
 import { type Member, openMember, QuorateError, type TypedGroup } from 'quorate';
 import { HttpService } from '../http-service/http-service.ts';
-import { apiOf } from './api.ts';
+import { apiOf, exactJson } from './api.ts';
 import { counters } from './counters.ts';
 
 const usage =
@@ -24,7 +23,7 @@ const service = new HttpService({
   host: flags.host,
   port: flags.port,
   bodyBytesMax: 65_536,
-  json: { parse, stringify },
+  json: exactJson,
   handle: apiOf(opened),
   errorBody: (error) => ({ error }),
 });

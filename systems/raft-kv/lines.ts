@@ -1,5 +1,4 @@
 /** The client protocol: one JSON object per line, on the same port as peer traffic. */
-import { parse, stringify } from 'lossless-json';
 import type { Stream } from 'quorate';
 
 const lineBytesMax = 2 ** 20;
@@ -16,6 +15,15 @@ export interface Request {
 /** Handles a request. `more` sends additional results of a stream. */
 export type Handler = (request: Request, more: (result: unknown) => void) => Promise<unknown>;
 
+/** A response repeats its request's id, which may be an integer of 64 bits. */
+function keepDigits(_key: string, value: unknown, { source }: { source?: string }): unknown {
+  return typeof value === 'number' ? JSON.rawJSON(source!) : value;
+}
+
+function bigintAsNumber(_key: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? JSON.rawJSON(String(value)) : value;
+}
+
 /** Serves one client. A handler that returns undefined responds only through `more`. */
 export function serve(stream: Stream, handle: Handler): void {
   const listeners: (() => void)[] = [];
@@ -24,7 +32,7 @@ export function serve(stream: Stream, handle: Handler): void {
   let rest = '';
   const responding = new Set<Promise<void>>();
   const send = (message: object): void => {
-    stream.write([encoder.encode(`${stringify(message)}\n`)]);
+    stream.write([encoder.encode(`${JSON.stringify(message, bigintAsNumber)}\n`)]);
     if (stream.bufferedBytes > unsentBytesMax) stream.destroy();
   };
   const respond = async (line: string): Promise<void> => {
@@ -34,7 +42,7 @@ export function serve(stream: Stream, handle: Handler): void {
         method,
         params = {},
         ...envelope
-      } = parse(line) as Partial<Request> & { id?: unknown };
+      } = JSON.parse(line, keepDigits) as Partial<Request> & { id?: unknown };
       id = envelope.id ?? null;
       if (typeof method !== 'string') throw new Error('a request has a method');
       const onClosed = (listener: () => void) => void listeners.push(listener);

@@ -49,11 +49,9 @@ const program = `
   await store.close();
   await working;`;
 
-// After the burst of pushes, later V8 versions also allocate parts of each call in the old generation.
-const isNode20 = process.versions.node.startsWith('20.');
-
+// After the burst of pushes, V8 also allocates parts of each call in the old generation.
 test.each([
-  ['queue', isNode20 ? 1_800 : 2_800],
+  ['queue', 2_800],
   ['workflow', 12_000],
 ])('jobs of a %s leave little in the old generation after a backlog', async (kind, bytesMax) => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-memory-'));

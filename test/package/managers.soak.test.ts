@@ -30,11 +30,7 @@ describe.each([
     return `git+file://${host}${clone}#${tools.run('git', ['-C', clone, 'rev-parse', 'HEAD']).trim()}`;
   }
 
-  test.for(['tarball', 'git URL'])('installs a %s', (kind, context) => {
-    context.skip(
-      spec === 'pnpm@11' && Number.parseInt(process.versions.node, 10) < 22,
-      'needs Node 22',
-    );
+  test.for(['tarball', 'git URL'])('installs a %s', (kind) => {
     const project = new NewProject();
     onTestFinished(() => project.remove());
     for (const { folder } of [tools, project])

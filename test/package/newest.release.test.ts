@@ -24,7 +24,7 @@ const quiet = ['--no-audit', '--no-fund', '--ignore-scripts'];
 const newest = nodeRuntime(project, 'latest').command;
 const newestLine = Number(project.run(newest, ['-p', 'parseInt(process.versions.node)']));
 const lines = ['latest'];
-for (let line = 22; line < newestLine; line += 2) lines.push(String(line));
+for (let line = 26; line < newestLine; line += 2) lines.push(String(line));
 
 const npmOf = (version: string) => join(project.unpack(`npm@${version}`), 'bin', 'npm-cli.js');
 const newestNpm = (cwd: string, ...args: string[]) =>
@@ -124,7 +124,7 @@ describe("the README's install commands", () => {
   const commands = readme.match(/npm install [^`\n]+/g)!;
 
   // Like Quorate, the stand-in has its code only after `prepare`. installed.release.test.ts builds the real one.
-  test.each(['10', '11', 'latest'])('work with npm %s', options, (version) => {
+  test.each(['11', 'latest'])('work with npm %s', options, (version) => {
     const folder = mkdtempSync(join(project.folder, 'npm-'));
     const [clone, bin] = [join(folder, 'quorate'), join(folder, 'bin')];
     for (const each of [clone, bin]) mkdirSync(each);

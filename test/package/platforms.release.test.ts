@@ -12,15 +12,9 @@ import { smoke } from './smoke.ts';
 const project = new NewProject();
 beforeAll(() => project.installPackage('jest@30.5.2'));
 afterAll(() => project.remove());
-/** The oldest supported line is the likeliest to lack something that the CommonJS build uses. */
-const oldestNode = (): string => node(project, '20').command;
 
-/** For a release, oldest-node.ci.test.ts covers the oldest Node, and this file the latest. */
-const versions = sized({ short: ['latest'], full: ['20', '22', '24', 'latest'] });
-
-it.each(versions)('passes the smoke test on Node %s', (version) =>
-  smoke(project, node(project, version)),
-);
+// oldest-node.ci.test.ts covers the oldest Node.
+it('passes the smoke test on the newest Node', () => smoke(project, node(project, 'latest')));
 
 describe.each([
   { name: 'Bun', install: bun, unsupported: /^$/ },
@@ -87,7 +81,7 @@ describe('under Jest without configuration', () => {
       const files = ['first', 'second'].map((name) => `${name}.test.${extension}`);
       for (const file of files) writeFileSync(join(project.folder, file), code);
       const jest = [project.tool('jest', 'bin', 'jest.js'), '--runInBand', '--testTimeout=60000'];
-      expect(project.run(oldestNode(), [...flags, ...jest, ...files])).toContain('10 passed');
+      expect(project.run(process.execPath, [...flags, ...jest, ...files])).toContain('10 passed');
     },
   );
 });
@@ -104,7 +98,6 @@ it('gives `require` and `import` the same module on Node, and Jest every entry p
        const bundled = require('./node_modules/quorate/' + target.require.default);
        assert.deepEqual(Object.keys(bundled).sort(), Object.keys(require(name)));
      }`,
-    oldestNode(),
   );
 });
 

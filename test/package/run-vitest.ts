@@ -15,9 +15,7 @@ interface Run {
 export function runVitest({ node, root, files, results, env: more }: Run) {
   const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
-  // Vitest needs them on Node 20. They reach neither its workers nor the programs that tests start.
-  const polyfills = '--require=core-js/stable';
-  const args = [polyfills, script, 'run', ...files, `--reporter=${reporter}`];
+  const args = [script, 'run', ...files, `--reporter=${reporter}`];
   const env = {
     QUORATE_TEST_MODULES: join(dirname(results), 'modules'),
     ...process.env,

@@ -13,7 +13,7 @@ export interface Runtime {
 const { engines } = JSON.parse(
   readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
 );
-export const oldestNodeVersion = `${engines.node.replace('>=', '')}.0`;
+export const oldestNodeVersion = `${engines.node.replace('>=', '')}.0.0`;
 
 export function node(project: NewProject, version: string): Runtime {
   const folder = project.unpack(`node-${process.platform}-${process.arch}@${version}`);

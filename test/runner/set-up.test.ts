@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { installDifferences, npmCommand } from '../../scripts/set-up/install.mjs';
 import { withLock } from '../../scripts/set-up/lock.mjs';
-import { nodeVersionProblem, testNodeProblem } from '../../scripts/set-up/node-version.mjs';
+import { nodeVersionProblem } from '../../scripts/set-up/node-version.mjs';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-set-up-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -48,30 +48,21 @@ describe('comparing installed packages with the lockfile', () => {
 });
 
 describe('the check of the Node version against `engines`', () => {
-  writeFileSync(join(folder, 'package.json'), '{ "engines": { "node": ">=20.19" } }');
+  writeFileSync(join(folder, 'package.json'), '{ "engines": { "node": ">=26.2" } }');
 
-  it.each(['20.19.0', '20.20.2', '22.0.0', '100.1.0'])(
+  it.each(['26.2.0', '26.15.1', '28.0.0', '100.1.0'])(
     'accepts the supported version %s',
     (version) => {
       expect(nodeVersionProblem(folder, version)).toBeUndefined();
     },
   );
 
-  it.each(['18.20.4', '20.9.0', '20.18.9'])(
+  it.each(['8.20.4', '24.9.0', '26.1.9'])(
     'rejects the old version %s and names the required one',
     (version) => {
-      expect(nodeVersionProblem(folder, version)).toMatch(
-        `20.19 or newer; this is Node ${version}`,
-      );
+      expect(nodeVersionProblem(folder, version)).toMatch(`26.2 or newer; this is Node ${version}`);
     },
   );
-});
-
-it('lets the tests run only on the Node line in .node-version, or a newer one', () => {
-  writeFileSync(join(folder, '.node-version'), '26\r\n');
-  expect(testNodeProblem(folder, '24.9.0')).toMatch('Node 26 or newer; this is Node 24.9.0');
-  expect(testNodeProblem(folder, '26.0.0')).toBeUndefined();
-  expect(testNodeProblem(folder, '28.1.0')).toBeUndefined();
 });
 
 describe('npmCommand', () => {

@@ -1,4 +1,3 @@
-/// <reference lib="es2024.sharedmemory" />
 /**
  * Passes writes to an I/O thread through shared memory, because two messages cost as much as the write.
  * After a write, the thread blocks on the slot, until any other call sends it back to its event loop.

@@ -3,7 +3,6 @@
  * unquoted numbers, and unknown fields, which it ignores.
  */
 import { type DescMessage, fromJson, type JsonValue, type MessageShape } from '@bufbuild/protobuf';
-import { parse } from 'lossless-json';
 import { QuorateError } from '../../base/errors.ts';
 
 /** The maximum JSON nesting depth, with headroom for nested transactions. */
@@ -25,13 +24,11 @@ export function messageFromText<Message extends DescMessage>(
 
 /** Parses integers beyond 2^53 as strings, as protobuf's JSON mapping expects. */
 function readJson(text: string): JsonValue {
-  const numberOf = (digits: string): number | string => {
-    const value = Number(digits);
-    return Number.isInteger(value) && !Number.isSafeInteger(value) ? digits : value;
-  };
   if (depthOf(text) > depthMax)
     throw new Error(`the JSON is nested more than ${depthMax} levels deep`);
-  return parse(text, undefined, { parseNumber: numberOf }) as JsonValue;
+  return JSON.parse(text, (_key, value, { source }) =>
+    Number.isInteger(value) && !Number.isSafeInteger(value) ? source : value,
+  );
 }
 
 /** Measures nesting first, because the parsers recurse and could overflow the stack. */

@@ -160,11 +160,7 @@ if (process.env.QUORATE_IN_NAMESPACE) {
         'github.com/fsouza/fake-gcs-server@v1.56.1',
       ]);
     }
-    // The SDKs need Node 22.
-    const node =
-      Number.parseInt(process.versions.node, 10) >= 22
-        ? process.execPath
-        : join(project.unpack(`node-linux-${process.arch}@24.24.0`), 'bin/node');
+    const node = process.execPath;
     const env = Object.entries({
       ...{
         PATH: process.env.PATH,
