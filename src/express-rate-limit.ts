@@ -1,15 +1,16 @@
 /** `quorate/express-rate-limit`: rate limits shared by all instances of a service. */
-import { checkOptions } from './base/known-options.ts';
-import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+
 import {
   LocalHits,
   type LocalLimit,
   limitOptionNames,
   localTuningOf,
   notLocal,
-} from './store/adapters/local-hits.ts';
-import { callOptionsOf } from './store/adapters/options.ts';
-import { fittedName } from './store/key-layout.ts';
+} from './adapters/local-hits.ts';
+import { callOptionsOf } from './adapters/options.ts';
+import { checkOptions } from './base/known-options.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+import { fittedName } from './store/backends/key-layout.ts';
 import type { LimiterTuning } from './store/local/limiter.ts';
 import type { CallOptions } from './store/runtime/options.ts';
 import type { Store } from './store/store.ts';

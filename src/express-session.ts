@@ -1,22 +1,23 @@
 /** `quorate/express-session`: sessions shared by all instances of a service. */
-import { checkOptions, wrongValue } from './base/known-options.ts';
-import { isThenable } from './machine/answer.ts';
-import { NodeCrypto } from './platform/crypto/node-crypto.ts';
-import { callOptionsOf } from './store/adapters/options.ts';
+
 import {
   type ExpressLibrary,
   type FastifyLibrary,
   wrapExpress,
   wrapFastify,
-} from './store/adapters/sessions/frameworks.ts';
-import { LocalSessions } from './store/adapters/sessions/local-sessions.ts';
+} from './adapters/express-session/frameworks.ts';
+import { LocalSessions } from './adapters/express-session/local-sessions.ts';
 import {
   type SessionContent,
   type Sessions,
   StoredSessions,
-} from './store/adapters/sessions/stored-sessions.ts';
-import type { TtlMap } from './store/adapters/ttl-map.ts';
-import { checkInteger, checkNumber, durationMsMax } from './store/check-number.ts';
+} from './adapters/express-session/stored-sessions.ts';
+import { callOptionsOf } from './adapters/options.ts';
+import type { TtlMap } from './adapters/ttl-map.ts';
+import { checkInteger, checkNumber, durationMsMax } from './base/check-number.ts';
+import { checkOptions, wrongValue } from './base/known-options.ts';
+import { isThenable } from './machine/answer.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { bytesMaxDefault, checkStaleMs } from './store/local/options.ts';
 import type { Store } from './store/store.ts';
 
@@ -43,7 +44,7 @@ export interface LocalSessionOptions extends SessionStoreOptions {
   readonly timeoutMs?: number;
 }
 
-export type { SessionContent } from './store/adapters/sessions/stored-sessions.ts';
+export type { SessionContent } from './adapters/express-session/stored-sessions.ts';
 
 type Answer<Value> = (error: unknown, value?: Value) => void;
 

@@ -1,14 +1,10 @@
 /** `quorate/fastify-rate-limit`: a store for `@fastify/rate-limit` that all instances of a service share. */
+
+import { HitCounts, type Penalty } from './adapters/hit-counts.ts';
+import { LocalHits, limitOptionNames, localTuningOf, notLocal } from './adapters/local-hits.ts';
 import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import type { HitCount } from './primitives/hit-count.ts';
-import { HitCounts, type Penalty } from './store/adapters/hit-counts.ts';
-import {
-  LocalHits,
-  limitOptionNames,
-  localTuningOf,
-  notLocal,
-} from './store/adapters/local-hits.ts';
 import type { LimiterTuning } from './store/local/limiter.ts';
 import type { Store } from './store/store.ts';
 

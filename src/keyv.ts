@@ -1,9 +1,10 @@
 /** `quorate/keyv`: a Keyv adapter, for a cache shared by all instances of a service. */
+
+import { CachedKeyv } from './adapters/keyv/cached-keyv.ts';
+import { callOptionsOf } from './adapters/options.ts';
+import { TtlMap } from './adapters/ttl-map.ts';
 import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
-import { CachedKeyv } from './store/adapters/cached-keyv.ts';
-import { callOptionsOf } from './store/adapters/options.ts';
-import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { SharedCache } from './store/shared-cache/shared-cache.ts';
 import type { Store } from './store/store.ts';
 

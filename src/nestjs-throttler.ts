@@ -1,13 +1,9 @@
 /** `quorate/nestjs-throttler`: storage for `@nestjs/throttler` that all instances of a service share. */
+
+import { HitCounts } from './adapters/hit-counts.ts';
+import { LocalHits, limitOptionNames, localTuningOf, notLocal } from './adapters/local-hits.ts';
 import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
-import { HitCounts } from './store/adapters/hit-counts.ts';
-import {
-  LocalHits,
-  limitOptionNames,
-  localTuningOf,
-  notLocal,
-} from './store/adapters/local-hits.ts';
 import type { LimiterTuning } from './store/local/limiter.ts';
 import type { Store } from './store/store.ts';
 

@@ -1,17 +1,24 @@
 /** `quorate/nestjs`: a NestJS module for the store, its queues and their workers. */
-import { whenFired } from './base/cancel-signal.ts';
-import { checkOptions, notOptions, warnUnknownFields, wrongValue } from './base/known-options.ts';
-import { Lifecycle, type ShutdownOptions } from './nestjs/lifecycle.ts';
-import { type Class, type Injection, type Modules, nest, placeHooks } from './nestjs/nest.ts';
+
+import { Lifecycle, type ShutdownOptions } from './adapters/nestjs/lifecycle.ts';
+import {
+  type Class,
+  type Injection,
+  type Modules,
+  nest,
+  placeHooks,
+} from './adapters/nestjs/nest.ts';
 import {
   getQueueToken,
   type RegisterQueueOptions,
   registeredQueue,
   registrationsToken,
-} from './nestjs/queues.ts';
-import { guarded } from './nestjs/signals.ts';
-import { closeStores, tracked } from './nestjs/stores.ts';
-import { checkNumber } from './store/check-number.ts';
+} from './adapters/nestjs/queues.ts';
+import { guarded } from './adapters/nestjs/signals.ts';
+import { closeStores, tracked } from './adapters/nestjs/stores.ts';
+import { whenFired } from './base/cancel-signal.ts';
+import { checkNumber } from './base/check-number.ts';
+import { checkOptions, notOptions, warnUnknownFields, wrongValue } from './base/known-options.ts';
 import {
   type ClusterStoreOptions,
   type ConnectMembersOptions,
@@ -25,15 +32,15 @@ import {
   type WithAnyLogger,
 } from './store.ts';
 
-export type { ShutdownOptions } from './nestjs/lifecycle.ts';
+export type { ShutdownOptions } from './adapters/nestjs/lifecycle.ts';
 export {
   OnWorkerEvent,
   Processor,
   type ProcessorOptions,
   type WorkerEvent,
   WorkerHost,
-} from './nestjs/processors.ts';
-export { getQueueToken, type RegisterQueueOptions } from './nestjs/queues.ts';
+} from './adapters/nestjs/processors.ts';
+export { getQueueToken, type RegisterQueueOptions } from './adapters/nestjs/queues.ts';
 
 /** A store for the module to use and to close. */
 export interface GivenStore {

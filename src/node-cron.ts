@@ -1,6 +1,7 @@
 /** `quorate/node-cron`: runs each scheduled execution of a job on only one instance. */
+
+import { callOptionsOf } from './adapters/options.ts';
 import { checkOptions } from './base/known-options.ts';
-import { callOptionsOf } from './store/adapters/options.ts';
 import { text } from './store/keys/formats.ts';
 import type { Store } from './store/store.ts';
 

@@ -1,10 +1,11 @@
 /** `quorate/rate-limiter-flexible`: a limiter whose points all instances of a service share. */
+
+import { HitCounts } from './adapters/hit-counts.ts';
+import { LocalHits, localTuningOf, notLocal } from './adapters/local-hits.ts';
+import { durationMsMax } from './base/check-number.ts';
 import { wrongValue } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import type { HitCount } from './primitives/hit-count.ts';
-import { HitCounts } from './store/adapters/hit-counts.ts';
-import { LocalHits, localTuningOf, notLocal } from './store/adapters/local-hits.ts';
-import { durationMsMax } from './store/check-number.ts';
 import type { LimiterTuning } from './store/local/limiter.ts';
 import type { Store } from './store/store.ts';
 

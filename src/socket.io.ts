@@ -1,18 +1,19 @@
 /** `quorate/socket.io`: a Socket.IO cluster adapter on a store's topic or channel. */
+
+import { checkFlag } from './adapters/options.ts';
+import { QuorateAdapter } from './adapters/socket-io/adapter.ts';
+import { type AnyEvents, Emitter, type EventMap } from './adapters/socket-io/emitter.ts';
+import { type Medium, Router } from './adapters/socket-io/router.ts';
+import { checkNumber } from './base/check-number.ts';
 import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
 import { nodeSealedBoxes } from './platform/crypto/node-sealed-box.ts';
 import { timerDelayMsMax } from './ports/clock.ts';
-import { checkFlag } from './store/adapters/options.ts';
-import { QuorateAdapter } from './store/adapters/socket-io/adapter.ts';
-import { type AnyEvents, Emitter, type EventMap } from './store/adapters/socket-io/emitter.ts';
-import { type Medium, Router } from './store/adapters/socket-io/router.ts';
-import { checkNumber } from './store/check-number.ts';
 import { bytes } from './store/keys/formats.ts';
-import type { Retention } from './store/retention.ts';
+import type { Retention } from './store/runtime/retention.ts';
 import type { Store } from './store/store.ts';
 
-export type { AnyEvents, Emitter, EventMap } from './store/adapters/socket-io/emitter.ts';
+export type { AnyEvents, Emitter, EventMap } from './adapters/socket-io/emitter.ts';
 
 /** Options of `createAdapter()`. Use the same ones on every instance. */
 export interface AdapterOptions {

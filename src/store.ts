@@ -31,23 +31,23 @@ import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logge
 import type { Logger } from './ports/logger.ts';
 import type { Backend } from './store/backends/backend.ts';
 import {
-  type ConnectMembersOptions,
-  type ConnectStoreOptions,
-  connectMembersOn,
-  connectStoreOn,
-} from './store/connect.ts';
-import { idHash } from './store/items/derived-ids.ts';
-import type { Held } from './store/locks/lock.ts';
-import { processHeap } from './store/machines/memory-warning.ts';
-import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
-import {
   type ClusterStoreOptions,
   type OpenStoreOptions,
   openStoreOptionNames,
   type SharedStoreOptions,
   storeOn,
   withClusterDefaults,
-} from './store/open-options.ts';
+} from './store/backends/embedded/open-options.ts';
+import {
+  type ConnectMembersOptions,
+  type ConnectStoreOptions,
+  connectMembersOn,
+  connectStoreOn,
+} from './store/connect.ts';
+import { idHash } from './store/keys/derived-ids.ts';
+import type { Held } from './store/locks/lock.ts';
+import { processHeap } from './store/machines/memory-warning.ts';
+import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
 import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import { runningWork } from './store/runtime/running-work.ts';
@@ -84,6 +84,12 @@ export type { ItemState } from './primitives/queue/lifecycle.ts';
 export type { SendOutcome } from './primitives/workflow/send-or-start.ts';
 export type { StoreMember } from './store/backends/backend.ts';
 export type {
+  ClusterStoreOptions,
+  OpenStoreOptions,
+  SharedStoreOptions,
+} from './store/backends/embedded/open-options.ts';
+export type { Key } from './store/backends/key-layout.ts';
+export type {
   Channel,
   ChannelMessage,
   ChannelSubscribeOptions,
@@ -92,7 +98,6 @@ export type {
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
 export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions, QuotaOptions } from './store/counters/limit.ts';
-export type { StoreHealth } from './store/health.ts';
 export {
   type ItemRun,
   type Jsonified,
@@ -107,7 +112,6 @@ export type {
   RetryOptions,
   SendOptions,
 } from './store/items/options.ts';
-export type { Key } from './store/key-layout.ts';
 export type { CompareAndSet } from './store/keys/compare-and-set.ts';
 export {
   bytes,
@@ -145,11 +149,6 @@ export type {
   StoreQueryOptions,
 } from './store/machines/store-machine.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
-export type {
-  ClusterStoreOptions,
-  OpenStoreOptions,
-  SharedStoreOptions,
-} from './store/open-options.ts';
 export type { LiveConcurrency } from './store/queues/concurrency.ts';
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
@@ -166,8 +165,9 @@ export type {
   WorkflowOptions,
   WorkflowRun,
 } from './store/queues/workflow.ts';
-export type { Retention } from './store/retention.ts';
+export type { StoreHealth } from './store/runtime/health.ts';
 export type { CallOptions, Fence, WriteOptions } from './store/runtime/options.ts';
+export type { Retention } from './store/runtime/retention.ts';
 export type { Job, RunRecord } from './store/schedules/jobs.ts';
 export type { ScheduledRun, ScheduleOptions } from './store/schedules/options.ts';
 export type { Schedule } from './store/schedules/schedule.ts';
@@ -255,7 +255,7 @@ export async function openStore(
   return openDirectory(options).catch(async (error: unknown) => {
     const { dataDir } = options;
     if (dataDir === undefined) throw error;
-    const { reopenOnFullDisk } = await import('./store/open-on-full-disk.ts');
+    const { reopenOnFullDisk } = await import('./store/backends/embedded/open-on-full-disk.ts');
     const disk = async () => (await import('./platform/node-ports.ts')).nodePorts({ dataDir }).disk;
     return reopenOnFullDisk(error, { dataDir, disk }, () => openDirectory(options));
   });
@@ -295,10 +295,10 @@ async function openEmbedded(options: OpenStoreOptions, hasHeir?: () => boolean):
   const { dataDir, logger, thread = false } = options;
   if (thread) {
     const { startStoreThread } = await import('./platform/process/store-thread.ts');
-    const { openThreadedBackend } = await import('./store/thread/thread-backend.ts');
+    const { openThreadedBackend } = await import('./store/backends/thread/thread-backend.ts');
     return openThreadedBackend(portsWith(logger), options, startStoreThread, hasHeir);
   }
-  const { openBackend } = await import('./store/open.ts');
+  const { openBackend } = await import('./store/backends/embedded/open-backend.ts');
   const { nodePorts } = await import('./platform/node-ports.ts');
   return openBackend(nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }), options);
 }
@@ -311,7 +311,7 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
   const { serveConsoles } = await import('./console/console-host.ts');
   const { NodeSharedDirectory } = await import('./platform/files/node-shared-directory.ts');
   const { readConsolePage: readPage } = await import('./platform/http/console-page.ts');
-  const { openSharedBackend } = await import('./store/share/shared-backend.ts');
+  const { openSharedBackend } = await import('./store/backends/share/shared-backend.ts');
   const ports = portsWith(logger);
   const directory = new NodeSharedDirectory(dataDir);
   const instance = instanceName(name);

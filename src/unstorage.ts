@@ -1,8 +1,9 @@
 /** `quorate/unstorage`: a driver for unstorage, the storage layer of Nitro and Nuxt. */
+
+import { callOptionsOf } from './adapters/options.ts';
 import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
 import { warnOnce } from './base/warnings.ts';
-import { callOptionsOf } from './store/adapters/options.ts';
 import { bytes } from './store/keys/formats.ts';
 import type { Keyspace } from './store/keys/keyspace.ts';
 import type { PutOptions } from './store/keys/put-options.ts';

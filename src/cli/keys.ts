@@ -1,7 +1,7 @@
 /** `quorate get`, `put`, `delete` and `watch`: read and write the keys of a store. */
 import { durationMs } from '../base/duration.ts';
 import { printable } from '../base/printable.ts';
-import { ownPrefix } from '../store/key-layout.ts';
+import { ownPrefix } from '../store/backends/key-layout.ts';
 import { bytes, type Change, type Entry, type Keyspace, QuorateError } from '../store.ts';
 import { confirm } from './confirm.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';

@@ -3,8 +3,12 @@ import { whenFired } from '../base/cancel-signal.ts';
 import type { ReadConsolePage } from '../ports/console-page.ts';
 import type { ExchangeEvents, HttpExchange } from '../ports/http.ts';
 import type { Backend } from '../store/backends/backend.ts';
+import type {
+  ExchangeAction,
+  ForwardedRequest,
+  WorkerChannel,
+} from '../store/backends/thread/protocol.ts';
 import { Core } from '../store/runtime/core.ts';
-import type { ExchangeAction, ForwardedRequest, WorkerChannel } from '../store/thread/protocol.ts';
 import { BackendConsole } from './backend-console.ts';
 import type { Rights } from './protocol.ts';
 

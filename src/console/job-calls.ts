@@ -2,7 +2,7 @@
 
 import { prefixEnd } from '../base/compare-bytes.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
-import { namedKey } from '../store/key-layout.ts';
+import { namedKey } from '../store/backends/key-layout.ts';
 import { deleteJob, requestRun, runsOf } from '../store/schedules/jobs.ts';
 import { nextTimeOf } from '../store/schedules/timetable.ts';
 import type { DataCalls } from './call.ts';

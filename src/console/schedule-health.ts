@@ -6,7 +6,7 @@ import { ROOT } from '../mvcc/auth-rules.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { Clock } from '../ports/clock.ts';
 import { nextSlice } from '../ports/sleep.ts';
-import { ownPrefix } from '../store/key-layout.ts';
+import { ownPrefix } from '../store/backends/key-layout.ts';
 import type { JobState } from '../store/schedules/jobs.ts';
 import { nextTimeOf } from '../store/schedules/timetable.ts';
 

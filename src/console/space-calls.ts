@@ -1,5 +1,5 @@
 /** The console call that says what uses the store's space. */
-import { spaceUsage } from '../store/space-usage.ts';
+import { spaceUsage } from '../store/runtime/space-usage.ts';
 import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
 

@@ -13,10 +13,10 @@ import {
   EtcdConnections,
   type EtcdPorts,
   type EtcdTarget,
-} from '../store/etcd/etcd-connections.ts';
-import { codedError } from '../store/etcd/etcd-errors.ts';
-import { probeMembers } from '../store/etcd/etcd-members.ts';
-import { txnMessage } from '../store/etcd/etcd-messages.ts';
+} from '../store/backends/etcd/etcd-connections.ts';
+import { codedError } from '../store/backends/etcd/etcd-errors.ts';
+import { probeMembers } from '../store/backends/etcd/etcd-members.ts';
+import { txnMessage } from '../store/backends/etcd/etcd-messages.ts';
 import type { OperatedMember, Operation } from './operation.ts';
 
 const changeMsMax = 10_000;

@@ -3,8 +3,8 @@
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
+import { strictText } from '../store/backends/key-layout.ts';
 import type { RetryOptions } from '../store/items/options.ts';
-import { strictText } from '../store/key-layout.ts';
 import { bytes } from '../store/keys/formats.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Core } from '../store/runtime/core.ts';

@@ -1,14 +1,15 @@
 /** The options of `runService()`, their defaults and their validation. */
+
+import { checkInteger, checkNumber } from '../base/check-number.ts';
 import { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import type { ListenAddress } from '../platform/http/service-server.ts';
 import type { WithAnyLogger } from '../ports/application-logger.ts';
-import { checkInteger, checkNumber } from '../store/check-number.ts';
 import type {
   ClusterStoreOptions,
   OpenStoreOptions,
   SharedStoreOptions,
-} from '../store/open-options.ts';
+} from '../store/backends/embedded/open-options.ts';
 import { type Deadlines, deadlinesOf } from './deadlines.ts';
 
 /** Options of `runService()`. */

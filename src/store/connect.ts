@@ -7,9 +7,9 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { Credentials } from '../ports/streams.ts';
+import { EtcdBackend } from './backends/etcd/etcd-backend.ts';
+import type { EtcdPorts } from './backends/etcd/etcd-connections.ts';
 import { RemoteBackend } from './backends/remote-backend.ts';
-import { EtcdBackend } from './etcd/etcd-backend.ts';
-import type { EtcdPorts } from './etcd/etcd-connections.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
 /** Options of `connectStore()` for an etcd v3 cluster. */

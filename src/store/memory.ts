@@ -11,7 +11,7 @@ import type { Logger } from '../ports/logger.ts';
 import { ManualClock, type RealTime } from './backends/manual-clock.ts';
 import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
-import { drainMsOf } from './closing.ts';
+import { drainMsOf } from './runtime/closing.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 import { callContexts } from './workflows/call-context.ts';
 

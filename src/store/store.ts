@@ -5,6 +5,7 @@
  */
 
 import type { Registry } from 'prom-client';
+import { checkNumber, durationMsMax } from '../base/check-number.ts';
 import type { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
@@ -12,16 +13,8 @@ import type { MachineDefinition } from '../machine/definition.ts';
 import type { CommandTable, StateShape } from '../machine/shape.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
-import { backupOf } from './backup.ts';
+import { keyBytes } from './backends/key-layout.ts';
 import { Channel } from './channels/channel.ts';
-import { checkNumber, durationMsMax } from './check-number.ts';
-import {
-  closeRemoved,
-  closeStore,
-  drainMsOf,
-  graceMsDefault,
-  memberStoppedWhileClosing,
-} from './closing.ts';
 import { CopyingExecutor } from './compat/copying-executor.ts';
 import { Counter } from './counters/counter.ts';
 import {
@@ -31,10 +24,7 @@ import {
   type QuotaOptions,
   reset,
 } from './counters/limit.ts';
-import { Flushes } from './flush.ts';
-import { healthOf, type StoreHealth } from './health.ts';
 import type { QueueOptions } from './items/options.ts';
-import { keyBytes } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
@@ -48,11 +38,21 @@ import { type OnceOptions, once, type Run } from './locks/once.ts';
 import type { StoreCommandContext } from './machines/context.ts';
 import { deleteMachine } from './machines/deletion.ts';
 import { StoreMachine } from './machines/store-machine.ts';
-import { storeRegistry } from './metrics.ts';
+import { storeRegistry } from './metrics/store-registry.ts';
 import { allQueues, type QueueInfo } from './queues/item-info.ts';
 import { Queue } from './queues/queue.ts';
 import { type AnyEvents, Workflow, type WorkflowOptions } from './queues/workflow.ts';
+import { backupOf } from './runtime/backup.ts';
+import {
+  closeRemoved,
+  closeStore,
+  drainMsOf,
+  graceMsDefault,
+  memberStoppedWhileClosing,
+} from './runtime/closing.ts';
 import { Core } from './runtime/core.ts';
+import { Flushes } from './runtime/flush.ts';
+import { healthOf, type StoreHealth } from './runtime/health.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from './runtime/options.ts';
 import { replacePredecessor } from './runtime/predecessor.ts';
 import {

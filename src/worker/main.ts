@@ -7,7 +7,7 @@ import { leavePool } from '../platform/io/leave-pool.ts';
 import { nodePorts } from '../platform/node-ports.ts';
 import { keepMallocTrimmed } from '../platform/process/malloc-trim.ts';
 import { parentBoard, parentThread } from '../platform/process/store-thread.ts';
-import { hostMember } from '../store/thread/member-host.ts';
+import { hostMember } from '../store/backends/thread/member-host.ts';
 
 const parent = parentThread();
 if (parent !== undefined) {

@@ -6,8 +6,8 @@ import type { ClientPorts, Connection } from '../../src/client/connection.ts';
 import { Request } from '../../src/client/requests.ts';
 import { statusOfError } from '../../src/etcd/errors.ts';
 import { keepDoubt } from '../../src/server/services/store.ts';
+import { codedError } from '../../src/store/backends/etcd/etcd-errors.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
-import { codedError } from '../../src/store/etcd/etcd-errors.ts';
 
 const failure = (code: ErrorCode, maybeApplied: boolean) =>
   new QuorateError(code, `injected ${code}`, { maybeApplied });

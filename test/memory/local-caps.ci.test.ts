@@ -2,8 +2,8 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it, onTestFinished } from 'vitest';
+import { Mirror } from '../../src/adapters/express-session/mirror.ts';
 import { queueBytesMax } from '../../src/kv/channels/protocol.ts';
-import { Mirror } from '../../src/store/adapters/sessions/mirror.ts';
 import { type MemoryStore, memoryStore, text } from '../../src/store.ts';
 
 setFlagsFromString('--expose-gc');

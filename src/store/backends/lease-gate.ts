@@ -11,8 +11,8 @@ import {
   messageKinds,
   type Status,
 } from '../../primitives/native/protocol.ts';
-import { ownPrefix } from '../key-layout.ts';
-import { aborted } from '../runtime/deadline.ts';
+import { aborted } from './calls/deadline.ts';
+import { ownPrefix } from './key-layout.ts';
 
 const calls = ['storeRequest', 'range', 'txn', 'put', 'deleteRange'] as const;
 const sessionCalls = ['leaseGrant', 'leaseKeepAlive'] as const;

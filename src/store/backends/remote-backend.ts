@@ -17,8 +17,6 @@ import {
 } from '../../member/cluster/operator-calls.ts';
 import { isForChannels, messageKinds } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
-import { etcdCalls } from '../etcd/etcd-calls.ts';
-import { hasCode } from '../runtime/failures.ts';
 import {
   type AttemptLimits,
   Backend,
@@ -30,6 +28,8 @@ import {
   type WatchedRange,
   type WatchReceiver,
 } from './backend.ts';
+import { hasCode } from './calls/failures.ts';
+import { etcdCalls } from './etcd/etcd-calls.ts';
 import { RemoteWatches } from './remote-watches.ts';
 import { storeRequestKinds } from './store-calls.ts';
 

@@ -8,10 +8,10 @@ import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
-import { eventResult } from '../etcd/etcd-messages.ts';
-import { hasCode } from '../runtime/failures.ts';
-import { WaitMultiplexer } from '../runtime/wait-multiplexer.ts';
 import type { AttemptLimits, BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
+import { hasCode } from './calls/failures.ts';
+import { WaitMultiplexer } from './calls/wait-multiplexer.ts';
+import { eventResult } from './etcd/etcd-messages.ts';
 import { quietMsMax, type WatchPosition } from './served-watches.ts';
 
 export interface RemoteWatchesInit {

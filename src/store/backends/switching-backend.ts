@@ -10,8 +10,6 @@ import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { TxnRequest } from '../../mvcc/request.ts';
 import { isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
-import { Deadline, storeClosed } from '../runtime/deadline.ts';
-import { isQuorateError } from '../runtime/failures.ts';
 import {
   type AttemptLimits,
   Backend,
@@ -27,6 +25,8 @@ import {
   type WatchedRange,
   type WatchReceiver,
 } from './backend.ts';
+import { Deadline, storeClosed } from './calls/deadline.ts';
+import { isQuorateError } from './calls/failures.ts';
 import { LiveRegistry, snapshotOf } from './live-registry.ts';
 import { embeddedMetricNames } from './space-metrics.ts';
 

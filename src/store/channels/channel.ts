@@ -1,7 +1,7 @@
 /** Publish and subscribe without storage: at most once, and in each publisher's order. */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { wireName } from '../key-layout.ts';
+import { wireName } from '../backends/key-layout.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';

@@ -2,8 +2,8 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { decodePacket, encodePacket, type Packet, statuses } from '../../kv/channels/protocol.ts';
-import { hasCode, isQuorateError } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { hasCode, isQuorateError } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 
 const attemptMsMax = 3_000;
 

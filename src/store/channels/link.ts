@@ -19,12 +19,12 @@ import {
 import { Lane } from '../../ports/scheduler.ts';
 import { after, endOfTurn } from '../../ports/sleep.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
-import { nameOfWire } from '../key-layout.ts';
+import { aborted, storeClosed, timedOut } from '../backends/calls/deadline.ts';
+import { hasCode, isTransient, mayBeApplied, withOutcome } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { aborted, storeClosed, timedOut } from '../runtime/deadline.ts';
-import { hasCode, isTransient, mayBeApplied, withOutcome } from '../runtime/failures.ts';
 import type { CallOptions } from '../runtime/options.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
 import { callHub } from './hub-calls.ts';
 import type { Subscriber } from './subscriber.ts';
 

@@ -2,9 +2,9 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { type Entry, queueBytesMax, sizeOf } from '../../kv/channels/protocol.ts';
 import type { Lane } from '../../ports/scheduler.ts';
-import { aborted } from '../runtime/deadline.ts';
+import { aborted } from '../backends/calls/deadline.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { deliveryUs } from '../runtime/delivery-budget.ts';
-import { hasCode } from '../runtime/failures.ts';
 
 export class Subscriber {
   readonly channel: string;

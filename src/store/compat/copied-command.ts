@@ -9,11 +9,11 @@ import type { ErrorCode } from '../../base/errors.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { write } from '../../primitives/keys.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { hasCode, mayBeApplied } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { hasCode, mayBeApplied } from '../runtime/failures.ts';
-import { type Copy, copyKeyOf, deleteCopies, encodeCopy } from './event-copies.ts';
+import { type Copy, copyKeyOf, deleteCopies, encodeCopy } from '../workflows/event-copies.ts';
 
 /** A command whose changes have events. `send` runs it with other changes. */
 export interface EventCommand<Value> {

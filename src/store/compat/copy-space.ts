@@ -6,10 +6,10 @@ import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
+import { Deadline, type Limits } from '../backends/calls/deadline.ts';
 import { levelRemedy, recheckMs } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline, type Limits } from '../runtime/deadline.ts';
-import { type Copy, sizeOf } from './event-copies.ts';
+import { type Copy, sizeOf } from '../workflows/event-copies.ts';
 
 /** A copy's key, expiry and field names. */
 const overheadBytes = 400;

@@ -4,9 +4,9 @@
  */
 import type { Changes } from '../../primitives/changes.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
 import type { Receiver, Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
 import { Executor } from '../runtime/executor.ts';
 import type { EventCommand } from './copied-command.ts';
 import { EventCopier } from './event-copier.ts';

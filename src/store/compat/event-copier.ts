@@ -3,14 +3,14 @@ import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { eventCopyPrefix } from '../../primitives/record-keys.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { hasCode, mayBeApplied } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { levelRemedy } from '../runtime/cluster-mode.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { hasCode, mayBeApplied } from '../runtime/failures.ts';
+import { type Copy, prefixOf, tagged } from '../workflows/event-copies.ts';
 import { CopiedCommand, type EventCommand, isRejected, tooLarge } from './copied-command.ts';
 import { CopySpace } from './copy-space.ts';
-import { type Copy, prefixOf, tagged } from './event-copies.ts';
 
 const defaultQuotaBytes = 2 * 2 ** 30;
 /** The share for the payloads that one write's copies repeat. It counts at most the default quota, to bound memory. */

@@ -4,7 +4,7 @@ import { checkOptions } from '../../base/known-options.ts';
 import { quotable } from '../../base/quoting.ts';
 import { addToCounter, getCounter, setCounter } from '../../primitives/counter.ts';
 import { counterPrefix } from '../../primitives/record-keys.ts';
-import { wireName } from '../key-layout.ts';
+import { wireName } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 

@@ -1,11 +1,12 @@
 /** Rate limits that apply to all instances together. */
+
+import { wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { quotable } from '../../base/quoting.ts';
 import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
-import { wireDuration } from '../check-number.ts';
-import { wireName } from '../key-layout.ts';
+import { wireName } from '../backends/key-layout.ts';
 import { FieldReceiver, type StoreCall } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';

@@ -4,7 +4,7 @@
  */
 import { clipText } from '../../base/clip-text.ts';
 import { has } from '../../base/prototypes.ts';
-import { describeError } from '../runtime/failures.ts';
+import { describeError } from '../backends/calls/failures.ts';
 
 const linesMax = 20;
 const lineLengthMax = 300;

@@ -1,5 +1,12 @@
 /** The options of queues, items and workers, and their translation into command arguments. */
 
+import {
+  checkInteger,
+  checkNumber,
+  durationMsMax,
+  wireCount,
+  wireDuration,
+} from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import {
   checkOptions,
@@ -18,17 +25,10 @@ import { backoffMsMax, type RetryPolicy } from '../../primitives/queue/lifecycle
 import type { Push } from '../../primitives/queue/push.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
 import { priorityMax } from '../../primitives/queue/start-order.ts';
-import {
-  checkInteger,
-  checkNumber,
-  durationMsMax,
-  wireCount,
-  wireDuration,
-} from '../check-number.ts';
-import { wireName } from '../key-layout.ts';
-import { type Retention, retentionOf } from '../retention.ts';
+import { wireName } from '../backends/key-layout.ts';
+import type { PushIds } from '../keys/derived-ids.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
-import type { PushIds } from './derived-ids.ts';
+import { type Retention, retentionOf } from '../runtime/retention.ts';
 
 /**
  * Options of a queue. Retry options apply to the workers of this object. The limits and retentions are

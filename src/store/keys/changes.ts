@@ -7,9 +7,9 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import { AsyncQueue } from '../../ports/async-queue.ts';
 import type { BackendWatch } from '../backends/backend.ts';
-import { Deadline, type Limits } from '../runtime/deadline.ts';
-import { hasCode, isRejection, isTransient } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { Deadline, type Limits } from '../backends/calls/deadline.ts';
+import { hasCode, isRejection, isTransient } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { SeenHistory } from './seen-history.ts';
 
 /**

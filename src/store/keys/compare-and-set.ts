@@ -4,7 +4,7 @@ import { checkOptions, warnUnknownFields } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { write } from '../../primitives/keys.ts';
-import type { Key } from '../key-layout.ts';
+import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, fenceOf } from '../runtime/options.ts';
 import { encodeCounted } from './formats.ts';

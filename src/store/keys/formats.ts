@@ -8,7 +8,7 @@ import { has } from '../../base/prototypes.ts';
 import { parseQuietly, quotable, shortened } from '../../base/quoting.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
-import { isWellFormed, strictText } from '../key-layout.ts';
+import { isWellFormed, strictText } from '../backends/key-layout.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import type { Json, Jsonified } from './jsonified.ts';
 import { warnAboutLostCollections } from './lost-collections.ts';

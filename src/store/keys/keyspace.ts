@@ -3,6 +3,7 @@
  * every write that was acknowledged to any client before they started.
  */
 
+import { checkNumber } from '../../base/check-number.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
@@ -11,12 +12,11 @@ import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
 import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
-import { checkNumber } from '../check-number.ts';
-import { type Key, keyText } from '../key-layout.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
+import { type Key, keyText } from '../backends/key-layout.ts';
 import { covering } from '../runtime/batch-work.ts';
 import type { Core } from '../runtime/core.ts';
 import { deliveryUs } from '../runtime/delivery-budget.ts';
-import { withOutcome } from '../runtime/failures.ts';
 import {
   type CallOptions,
   callOptionNames,

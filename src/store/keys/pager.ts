@@ -3,7 +3,7 @@
  * sizes in one page set the limit for the next.
  */
 import type { RangeResponse } from '../../mvcc/request.ts';
-import { hasCode } from '../runtime/failures.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 
 const firstKeys = 32;
 const pageBytes = 4 * 2 ** 20;

@@ -1,8 +1,9 @@
 /** The options that `put` and `compareAndSet` share. */
+
+import { checkNumber, durationMsMax, wholeSeconds } from '../../base/check-number.ts';
 import type { NamesOf } from '../../base/known-options.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
-import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 
 /** Options of `put()`. */

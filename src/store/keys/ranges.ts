@@ -8,7 +8,7 @@ import { latin1 } from '../../base/latin1.ts';
 import { quotable } from '../../base/quoting.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { eventCopyPrefix } from '../../primitives/record-keys.ts';
-import { type Key, keyBytes, keyText, ownPrefix } from '../key-layout.ts';
+import { type Key, keyBytes, keyText, ownPrefix } from '../backends/key-layout.ts';
 import type { ByteRange } from './changes.ts';
 
 /** Selects keys of a keyspace. An empty object selects all keys. */

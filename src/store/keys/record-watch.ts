@@ -2,7 +2,7 @@
 import { latin1 } from '../../base/latin1.ts';
 import { endOf } from '../../primitives/byte-string.ts';
 import { recordPrefixes } from '../../primitives/record-keys.ts';
-import { ownPrefix } from '../key-layout.ts';
+import { ownPrefix } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import type { ByteRange } from './changes.ts';
 

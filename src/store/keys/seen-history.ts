@@ -7,8 +7,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
-import { hasCode } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 
 /** Identifies a put without retaining its value, or the response that it is a view of. */
 interface SeenPut {

@@ -10,7 +10,7 @@ import { has } from '../../base/prototypes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
-import { keyBytes, namedKey } from '../key-layout.ts';
+import { keyBytes, namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import {
   type CallOptions,

@@ -1,5 +1,6 @@
 /** Collects the writes of a handler or transaction, and enforces the size limits call by call. */
 
+import { durationMsMax, wholeSeconds } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
@@ -12,13 +13,12 @@ import { tooLarge } from '../../primitives/native/protocol.ts';
 import type { Push } from '../../primitives/queue/push.ts';
 import type { TopicMessage } from '../../primitives/topic.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
-import { durationMsMax, wholeSeconds } from '../check-number.ts';
-import { DerivedIds, type Origin } from '../items/derived-ids.ts';
+import type { Key } from '../backends/key-layout.ts';
 import type { ItemOptions } from '../items/options.ts';
-import type { Key } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
+import { DerivedIds, type Origin } from './derived-ids.ts';
 import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';

@@ -1,10 +1,11 @@
 /** A cache whose values stay in each process. Only invalidations are replicated. */
+
+import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
-import { checkInteger, checkNumber, durationMsMax } from '../check-number.ts';
+import { aborted, storeClosed } from '../backends/calls/deadline.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
-import { aborted, storeClosed } from '../runtime/deadline.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
 import { CachedValues } from './cached-values.ts';
 import { localStateOf } from './local-state.ts';

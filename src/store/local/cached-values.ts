@@ -1,8 +1,8 @@
 /** The encoded values of one cache in this process, and its loads in flight. */
 import { LRUCache } from 'lru-cache';
 import { whenFired } from '../../base/cancel-signal.ts';
+import { aborted, storeClosed } from '../backends/calls/deadline.ts';
 import type { Core } from '../runtime/core.ts';
-import { aborted, storeClosed } from '../runtime/deadline.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { type Feed, type Instant, instantOf, msSince } from './feed.ts';
 import { Invalidations, type Selection } from './invalidations.ts';

@@ -10,10 +10,10 @@ import type { KeyEvent } from '../../mvcc/request.ts';
 import { nextBeat } from '../../ports/beats.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { BackendWatch } from '../backends/backend.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import type { ByteRange } from '../keys/changes.ts';
 import { SeenHistory } from '../keys/seen-history.ts';
-import { hasCode } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
 
 export interface Instant {
   readonly monotonicMs: number;

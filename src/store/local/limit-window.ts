@@ -8,10 +8,10 @@
  */
 import { after } from '../../ports/sleep.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
+import { mayBeApplied } from '../backends/calls/failures.ts';
+import { wireName } from '../backends/key-layout.ts';
 import { type LimitAnswer, takeUntil } from '../counters/limit.ts';
-import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { mayBeApplied } from '../runtime/failures.ts';
 import { KeyCounts } from './key-counts.ts';
 import type { ReportGate } from './report-gate.ts';
 

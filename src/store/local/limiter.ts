@@ -1,12 +1,13 @@
 /** A rate limit that each process decides by itself, within a stated error. */
+
+import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { quotable } from '../../base/quoting.ts';
-import { checkInteger, checkNumber, durationMsMax } from '../check-number.ts';
+import { storeClosed } from '../backends/calls/deadline.ts';
+import { wireName } from '../backends/key-layout.ts';
 import type { LimitAnswer } from '../counters/limit.ts';
-import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { storeClosed } from '../runtime/deadline.ts';
 import { noOptions } from '../runtime/options.ts';
 import type { Policy } from './limit-window.ts';
 import { type LocalState, localStateOf } from './local-state.ts';

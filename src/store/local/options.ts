@@ -1,6 +1,7 @@
 /** The options that the local calls share. */
+
+import { durationMsMax } from '../../base/check-number.ts';
 import { wrongValue } from '../../base/known-options.ts';
-import { durationMsMax } from '../check-number.ts';
 
 export const bytesMaxDefault = 32 * 2 ** 20;
 

@@ -3,9 +3,9 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { write } from '../../primitives/keys.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode } from '../runtime/failures.ts';
 import type { CallOptions } from '../runtime/options.ts';
 
 export interface KeyWrite {

@@ -1,5 +1,5 @@
 /** Limits the reports of all limiters of a store, so that a flood of keys does not delay its other calls. */
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 
 /**
  * A limiter's reports in flight, from which it sends no more of a kind. The bound does not need an `early`

@@ -1,9 +1,9 @@
 /** Records the end of work that ran under a lock, together with the handler's writes. */
 import { fromText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
+import { hasCode, isRejection, mayBeApplied, withOutcome } from '../backends/calls/failures.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode, isRejection, mayBeApplied, withOutcome } from '../runtime/failures.ts';
 import { fenceOf } from '../runtime/options.ts';
 import type { HeldLock } from './lock.ts';
 

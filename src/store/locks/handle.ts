@@ -1,11 +1,11 @@
 /** `store.acquire()`: locks without a callback. A handle counts as a running handler until it is released. */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly } from '../../base/known-options.ts';
 import { after } from '../../ports/sleep.ts';
-import { checkNumber } from '../check-number.ts';
 import type { Core } from '../runtime/core.ts';
-import { traceLockWait } from '../tracing.ts';
+import { traceLockWait } from '../runtime/tracing.ts';
 import { ownersOfHandle, whenDropped } from './handle-owner.ts';
 import { lockLost, runLockTask, type SemaphoreOptions, semaphoreOptionNames } from './lock.ts';
 import { acquireAll, type HeldLocks, lockKeysOf } from './lock-set.ts';

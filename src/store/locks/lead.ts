@@ -1,7 +1,7 @@
 /** Leader election: one instance runs the handler, and the next takes over when it stops. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
-import { namedKey } from '../key-layout.ts';
+import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { checkWork, isClosingError } from '../runtime/task-tracker.ts';
 import { acquire, type Held, type HeldLock } from './lock.ts';

@@ -5,7 +5,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
-import { namedKey } from '../key-layout.ts';
+import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import {
   type AcquireOptions,

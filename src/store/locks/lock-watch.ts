@@ -8,8 +8,8 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import { after } from '../../ports/sleep.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
-import { hasCode } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { ContenderQueue } from './contender-queue.ts';
 
 /**

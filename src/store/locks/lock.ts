@@ -1,19 +1,19 @@
 /** Distributed locks and semaphores. Leader election, `once` and schedules build on them. */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { checkInteger, checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { type ByteString, fromText, toText } from '../../primitives/byte-string.ts';
 import { acquireLock, releaseLock } from '../../primitives/lock.ts';
-import { checkInteger, checkNumber } from '../check-number.ts';
+import { Deadline } from '../backends/calls/deadline.ts';
+import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline } from '../runtime/deadline.ts';
-import { hasCode, isTransient } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
-import { traceLockWait } from '../tracing.ts';
+import { traceLockWait } from '../runtime/tracing.ts';
 import type { Contender, Turn } from './lock-watch.ts';
 
 /** What a handler receives while it holds a lock. */

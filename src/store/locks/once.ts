@@ -3,22 +3,22 @@
  * commit together with the record that it is done, so they happen exactly once.
  */
 
+import { checkNumber, durationMsMax, wholeSeconds } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
-import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
-import { namedKey, strictText } from '../key-layout.ts';
+import { hasCode, withOutcome } from '../backends/calls/failures.ts';
+import { namedKey, strictText } from '../backends/key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode, withOutcome } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { runningWork } from '../runtime/running-work.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
-import { traceLockWait } from '../tracing.ts';
+import { traceLockWait } from '../runtime/tracing.ts';
 import { commitCompletion } from './completion.ts';
 import {
   acquire,

@@ -7,11 +7,11 @@
 import { QuorateError } from '../../base/errors.ts';
 import { sliceUs } from '../../ports/scheduler.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
+import { Deadline } from '../backends/calls/deadline.ts';
+import { mayBeApplied } from '../backends/calls/failures.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { CallQueue } from '../runtime/call-queue.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline } from '../runtime/deadline.ts';
-import { mayBeApplied } from '../runtime/failures.ts';
 import { Batch } from './batch.ts';
 import { Commit } from './commit.ts';
 import type { FollowedCopy } from './followed-copy.ts';

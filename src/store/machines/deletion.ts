@@ -9,9 +9,9 @@ import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { withOutcome } from '../runtime/failures.ts';
 import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { currentHead } from './head.ts';
 import {

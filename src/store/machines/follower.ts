@@ -4,8 +4,8 @@
  */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
+import { Deadline, type Limits, timedOut } from '../backends/calls/deadline.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline, type Limits, timedOut } from '../runtime/deadline.ts';
 import { Conditions } from './conditions.ts';
 import type { Copy } from './copy.ts';
 import { type CopyOwner, FollowedCopy, followAction } from './followed-copy.ts';

@@ -4,8 +4,8 @@ import { latin1Bytes } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
 import { decodeHead, type Head, headKey } from './layout.ts';
 
 /** The calls that wait for this read count towards `pendingBytesMax` already, and must not keep it out. */

@@ -4,13 +4,14 @@
  * A job can be retried days later, so a key with its id is *held*: it is stored for 30 days, and rewritten
  * with the usual lifetime once the job has succeeded (see `key-release.ts`).
  */
+
+import { checkNumber, durationMsMax, wholeSeconds } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
 import { decodeOutcome, encodeOutcome } from '../../machine/outcome-wire.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
-import { wireName } from '../key-layout.ts';
+import { wireName } from '../backends/key-layout.ts';
 import type { Batch } from './batch.ts';
 import { inputDigest } from './input-digest.ts';
 import type { Kept } from './kept-results.ts';

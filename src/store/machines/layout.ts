@@ -21,7 +21,7 @@ import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
 import type { Random } from '../../ports/random.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { ownPrefix, wireName } from '../key-layout.ts';
+import { ownPrefix, wireName } from '../backends/key-layout.ts';
 import type { ByteRange } from '../keys/changes.ts';
 
 export const machinesPrefix = `${ownPrefix}machine/`;

@@ -1,8 +1,8 @@
 /** The machines that a store has open. Handles of one name share a copy and a line of commands. */
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { isRejection } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
-import { isRejection } from '../runtime/failures.ts';
 import { type KeyKeeper, runningWork } from '../runtime/running-work.ts';
 import type { ChangeListener } from './change-listener.ts';
 import { Committer } from './committer.ts';

@@ -5,7 +5,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Lane } from '../../ports/scheduler.ts';
 import { after } from '../../ports/sleep.ts';
-import { aborted, storeClosed } from '../runtime/deadline.ts';
+import { aborted, storeClosed } from '../backends/calls/deadline.ts';
 
 interface QueryLimits {
   readonly signal: CancelSignal | undefined;

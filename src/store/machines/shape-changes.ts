@@ -3,7 +3,7 @@ import { isPlainObject } from '../../base/type-checks.ts';
 import { peekValue } from '../../machine/frozen-value.ts';
 import { Part } from '../../machine/parts.ts';
 import type { StateShape } from '../../machine/shape.ts';
-import { nameOfWire, wireName } from '../key-layout.ts';
+import { nameOfWire, wireName } from '../backends/key-layout.ts';
 import type { Copy } from './copy.ts';
 
 /** The text of each warning. */

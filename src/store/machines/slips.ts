@@ -4,8 +4,8 @@
  */
 import { warningsMax } from '../../base/warnings.ts';
 import type { DefinitionFacts } from '../../machine/shape.ts';
+import { describeError } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
-import { describeError } from '../runtime/failures.ts';
 
 /** Without `strict`, the first runs of each command are checked, and then a sample. */
 const sampling = { first: 64, oneIn: 64 };

@@ -11,10 +11,10 @@ import { checked } from '../../machine/standard-schema.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
 import { Lane } from '../../ports/scheduler.ts';
+import { Deadline, type Limits } from '../backends/calls/deadline.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { FieldReceiver } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline, type Limits } from '../runtime/deadline.ts';
-import { hasCode } from '../runtime/failures.ts';
 import {
   type CallOptions,
   callOptionNames,

@@ -7,7 +7,7 @@ import type { Part } from '../../machine/parts.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { RangeRequest } from '../../mvcc/request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { nameOfWire, wireName } from '../key-layout.ts';
+import { nameOfWire, wireName } from '../backends/key-layout.ts';
 import { Pager } from '../keys/pager.ts';
 import type { Core } from '../runtime/core.ts';
 import { headAt } from './head.ts';

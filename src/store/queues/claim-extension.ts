@@ -3,12 +3,12 @@
  * step that blocks the event loop cannot renew its claim.
  */
 
+import { wireDuration } from '../../base/check-number.ts';
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { extendClaim, reportProgress } from '../../primitives/queue/work.ts';
-import { wireDuration } from '../check-number.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
-import { hasCode } from '../runtime/failures.ts';
 import type { StepHost } from '../workflows/step-host.ts';
 
 export class ClaimExtension {

@@ -1,7 +1,8 @@
 /** A worker's number of slots, which may follow a live setting. */
+
+import { checkNumber } from '../../base/check-number.ts';
 import { has } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { checkNumber } from '../check-number.ts';
 import { numberOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 

@@ -2,8 +2,8 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import { stepResultSizeMax } from '../../primitives/workflow/journal.ts';
+import { escaped, wireName } from '../backends/key-layout.ts';
 import { idText, nameOf, strictly } from '../items/options.ts';
-import { escaped, wireName } from '../key-layout.ts';
 import { jsonText } from '../keys/formats.ts';
 import type { EventOptions } from '../keys/write-buffer.ts';
 

@@ -2,10 +2,10 @@
 
 import { failItem } from '../../primitives/queue/work.ts';
 import type { Deadline } from '../../primitives/workflow/deadlines.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { describeFailure } from '../items/failure-text.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { policyOf } from '../items/queue-context.ts';
-import { hasCode } from '../runtime/failures.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
 import { isRecordedFailure, prepareFailure, prepareNextAttempt } from '../workflows/run-reports.ts';
 import type { StepHost } from '../workflows/step-host.ts';

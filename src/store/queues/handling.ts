@@ -1,9 +1,9 @@
 /** One call of a queue's handler. It belongs to one attempt, unless its run stays in memory between them. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { countOfWire } from '../../base/check-number.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
-import { countOfWire } from '../check-number.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { jsonText } from '../keys/formats.ts';

@@ -1,4 +1,6 @@
 /** Items and queues as the API reports them. */
+
+import { countOfWire } from '../../base/check-number.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { type Described, listQueues, queueStats } from '../../primitives/queue/inspect.ts';
@@ -6,9 +8,8 @@ import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
 import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
 import { keyOf, type Step } from '../../primitives/workflow/step-record.ts';
-import { countOfWire } from '../check-number.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { nameOfWire } from '../key-layout.ts';
 import { decoded, type Json } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';

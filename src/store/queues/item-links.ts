@@ -1,7 +1,7 @@
 /** What the API and the console both derive from an item's record. */
 import type { Described } from '../../primitives/queue/inspect.ts';
 import type { Step } from '../../primitives/workflow/step-record.ts';
-import { nameOfWire } from '../key-layout.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 
 interface Ref {
   readonly queue: string;

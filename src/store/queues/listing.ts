@@ -1,10 +1,11 @@
 /** `queue.list()`, which reads page by page. */
+
+import { checkNumber } from '../../base/check-number.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { fromText, toText } from '../../primitives/byte-string.ts';
 import { type Described, listItems, type Page } from '../../primitives/queue/inspect.ts';
 import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
 import { entryOf, type RecordItem } from '../../primitives/queue/queue-state.ts';
-import { checkNumber } from '../check-number.ts';
 import { strictly } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';

@@ -5,11 +5,11 @@
 import { write } from '../../primitives/keys.ts';
 import { pushItem } from '../../primitives/queue/push-item.ts';
 import { isConverted, lenientReader, type PushOptions, warnNotNative } from '../items/options.ts';
+import { describePush } from '../items/push-args.ts';
 import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Receiver } from '../runtime/calls.ts';
 import { fenceOf } from '../runtime/options.ts';
-import { describePush } from './push-args.ts';
 import type { Dependent, StoredSettings } from './stored-settings.ts';
 
 export class PendingPush implements Receiver<unknown>, Dependent {

@@ -5,10 +5,10 @@ import { trimNotices } from '../../primitives/queue/hooks.ts';
 import { queueStats } from '../../primitives/queue/inspect.ts';
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { type Purged, purgeableStates, purgeItems } from '../../primitives/queue/manage.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
 import { durationOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
-import { withOutcome } from '../runtime/failures.ts';
 import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 
 /** Options of `purge()`. */

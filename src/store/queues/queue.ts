@@ -17,6 +17,8 @@ import {
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import { sendEvent } from '../../primitives/workflow/steps.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import { escaped, wireName } from '../backends/key-layout.ts';
 import type { ItemRun, Jsonified, RunDetails } from '../items/item-run.ts';
 import {
   durationOf,
@@ -34,8 +36,8 @@ import {
   type SendOptions,
   strictly,
 } from '../items/options.ts';
+import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { escaped, wireName } from '../key-layout.ts';
 import {
   encodeForCall,
   encodeValue,
@@ -51,7 +53,6 @@ import {
   WriteBuffer,
 } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode } from '../runtime/failures.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -61,9 +62,9 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { tracePush } from '../runtime/tracing.ts';
 import { Schedules } from '../stored-schedules/schedules.ts';
 import { runSchedules } from '../stored-schedules/waker.ts';
-import { tracePush } from '../tracing.ts';
 import { concurrencyOf } from './concurrency.ts';
 import { describeEvent } from './describe-event.ts';
 import { hooksOf, runHook, subscribe } from './hooks.ts';
@@ -80,7 +81,6 @@ import { type ListedItem, type ListOptions, listOf } from './listing.ts';
 import { warnAboutRunningId } from './own-push.ts';
 import { PendingPush } from './pending-push.ts';
 import { type PurgeOptions, purgeQueue } from './purge.ts';
-import { describePush } from './push-args.ts';
 import { type RescheduleOptions, reschedule } from './reschedule.ts';
 import { resultOf } from './result-watch.ts';
 import { type SendOrStartOptions, sendOrStartRun } from './send-or-start.ts';

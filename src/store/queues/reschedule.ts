@@ -1,11 +1,12 @@
 /** Checks the options of `queue.reschedule()`, and sends its command. */
+
+import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly } from '../../base/known-options.ts';
 import { rescheduleItem } from '../../primitives/queue/reschedule.ts';
-import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { wireName } from '../backends/key-layout.ts';
 import { numberOf, strictly, timeOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { wireName } from '../key-layout.ts';
 import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import type { StoredSettings } from './stored-settings.ts';
 

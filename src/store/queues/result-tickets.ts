@@ -4,8 +4,8 @@
  */
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { awaitItems, stopAwaiting, ticketsPerCall } from '../../primitives/queue/awaiting.ts';
+import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { hasCode, isTransient } from '../runtime/failures.ts';
 
 /**
  * Returns tickets (handles that keep an outcome for `result()`) for a prefix of `ids`, at least

@@ -2,11 +2,11 @@
 import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
 import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or-start.ts';
 import { type ItemOptions, itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
+import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeForCall, type Format } from '../keys/formats.ts';
 import { fenceOf, writeOptionNames } from '../runtime/options.ts';
 import { describeEvent } from './describe-event.ts';
-import { describePush } from './push-args.ts';
 import type { StoredSettings } from './stored-settings.ts';
 
 /** Options of `sendOrStart()`. Those of an item apply to a run that it starts. */

@@ -3,11 +3,11 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import type { Rule } from '../../primitives/view.ts';
 import { checkWorkflows } from '../../primitives/workflow/workflow-steps.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
 import { optionOf, warnNotNative } from '../items/options.ts';
 import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { withOutcome } from '../runtime/failures.ts';
 import type { Sized } from '../runtime/pending-bytes.ts';
 
 /** A call that needs the settings. */

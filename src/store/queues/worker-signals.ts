@@ -1,8 +1,8 @@
 /** The two steps of stopping a worker. Without a drain, both happen at once. */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { after } from '../../ports/sleep.ts';
+import { aborted } from '../backends/calls/deadline.ts';
 import type { Core } from '../runtime/core.ts';
-import { aborted } from '../runtime/deadline.ts';
 
 export interface WorkerSignals {
   /** Fires when the worker must stop claiming items. */

@@ -4,14 +4,14 @@
  */
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { wireDuration } from '../../base/check-number.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { isolations } from '../../primitives/queue/lifecycle.ts';
 import { reportLostClaim } from '../../primitives/queue/lost-claims.ts';
 import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
 import { type Claimed, claimItems, whenRegularReady } from '../../primitives/queue/work.ts';
-import { wireDuration } from '../check-number.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
-import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';

@@ -1,8 +1,8 @@
 /** A queue whose steps have their own attempts, and whose failures are recorded. */
 
+import { checkNumber } from '../../base/check-number.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
-import { checkNumber } from '../check-number.ts';
 import type { ItemRun, Jsonified, RunDetails, StepRun } from '../items/item-run.ts';
 import {
   type ItemOptions,

@@ -33,12 +33,12 @@ import {
 } from '../../primitives/native/protocol.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
+import { hasCode, isTransient, mayBeApplied } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { BatchWork, ItemEstimates } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import { type ClusterMode, levelRemedy } from './cluster-mode.ts';
-import { hasCode, isTransient, mayBeApplied } from './failures.ts';
-import type { RetryingClient } from './retrying-client.ts';
 
 export interface BatcherInit {
   readonly client: RetryingClient;

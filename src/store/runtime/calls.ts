@@ -4,15 +4,15 @@
  */
 import type { Behaviour } from '../../base/behaviours.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
+import { checkNumber } from '../../base/check-number.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { after } from '../../ports/sleep.ts';
 import type { AnyRule } from '../../primitives/view.ts';
-import { checkNumber } from '../check-number.ts';
-import { aborted, type Limits, storeClosed, timedOut } from './deadline.ts';
-import { withOutcome } from './failures.ts';
+import { aborted, type Limits, storeClosed, timedOut } from '../backends/calls/deadline.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import type { PendingBytes } from './pending-bytes.ts';
-import type { RetryingClient } from './retrying-client.ts';
 
 export interface Reply<Value> {
   readonly value: Value;

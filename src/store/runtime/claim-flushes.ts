@@ -3,9 +3,9 @@
  * crashes the only replica would lose its attempt with every recovery, and never run out of them.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { spansRestore } from '../backends/calls/unflushed-writes.ts';
 import type { ClusterMode } from './cluster-mode.ts';
-import type { RetryingClient } from './retrying-client.ts';
-import { spansRestore } from './unflushed-writes.ts';
 
 export class ClaimFlushes {
   readonly #client: RetryingClient;

@@ -19,10 +19,10 @@ import {
 import { receiptRetentionMs } from '../../primitives/native/receipts.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
-import { ownPrefix } from '../key-layout.ts';
-import type { Limits } from './deadline.ts';
-import { hasCode, isTransient, mayBeApplied, withOutcome } from './failures.ts';
-import type { RetryingClient } from './retrying-client.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { hasCode, isTransient, mayBeApplied, withOutcome } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { ownPrefix } from '../backends/key-layout.ts';
 
 /** How often a store that uses etcd transactions checks for native commands while it is in use. */
 export const recheckMs = 3_000;

@@ -6,16 +6,16 @@
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
-import { OptimisticExecutor } from '../etcd/optimistic/optimistic-executor.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { isTransient } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { Batcher } from './batcher.ts';
 import { CallQueue } from './call-queue.ts';
 import { FieldReceiver, PendingCalls, type Receiver, type Reply, StoreCall } from './calls.ts';
 import { ClusterMode } from './cluster-mode.ts';
-import type { Limits } from './deadline.ts';
-import { isTransient } from './failures.ts';
+import { OptimisticExecutor } from './optimistic/optimistic-executor.ts';
 import type { PendingBytes } from './pending-bytes.ts';
 import { Polls } from './polls.ts';
-import type { RetryingClient } from './retrying-client.ts';
 import type { SessionKeeper } from './session.ts';
 
 const noBlobs: readonly Uint8Array[] = [];

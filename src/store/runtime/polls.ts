@@ -10,12 +10,12 @@ import {
   type Response,
 } from '../../primitives/native/protocol.ts';
 import { type AnyRule, nativeRequired } from '../../primitives/view.ts';
+import { type Limits, timedOut } from '../backends/calls/deadline.ts';
+import { isTransient, withOutcome } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { WaitMultiplexer } from '../backends/calls/wait-multiplexer.ts';
 import type { Reply } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
-import { type Limits, timedOut } from './deadline.ts';
-import { isTransient, withOutcome } from './failures.ts';
-import type { RetryingClient } from './retrying-client.ts';
-import { WaitMultiplexer } from './wait-multiplexer.ts';
 
 type RunQuery = (rule: AnyRule, args: unknown, limits: Limits) => Promise<Reply<unknown>>;
 

@@ -1,8 +1,8 @@
 /** After a restart, frees the locks and queue items of the previous process without waiting for its TTL. */
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { SessionFile } from '../../ports/session-file.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { Core } from './core.ts';
-import { hasCode } from './failures.ts';
 
 /**
  * How long opening waits for the old session to be revoked. The request then goes on in the

@@ -9,11 +9,11 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import type { BackgroundRenewal, Lease } from '../backends/backend.ts';
-import { Receipts } from '../etcd/optimistic/receipts.ts';
-import { type Limits, storeClosed } from './deadline.ts';
-import { hasCode, mayBeApplied, withOutcome } from './failures.ts';
+import { type Limits, storeClosed } from '../backends/calls/deadline.ts';
+import { hasCode, mayBeApplied, withOutcome } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { KeyNumbers } from './key-numbers.ts';
-import type { RetryingClient } from './retrying-client.ts';
+import { Receipts } from './optimistic/receipts.ts';
 
 /** Fractions of the TTL: how early the session counts as lost, and how often it is renewed. */
 const safetyMargin = 0.2;

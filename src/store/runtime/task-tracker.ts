@@ -2,10 +2,10 @@
 
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { storeClosed } from './deadline.ts';
-import { hasCode, ownCauseOf } from './failures.ts';
+import { storeClosed } from '../backends/calls/deadline.ts';
+import { hasCode, ownCauseOf } from '../backends/calls/failures.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { abandoned } from './lock-scopes.ts';
-import type { RetryingClient } from './retrying-client.ts';
 import { WindDown } from './wind-down.ts';
 
 /** @throws QuorateError `invalid-config` */

@@ -5,13 +5,13 @@ import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
-import { namedKey } from '../key-layout.ts';
+import { isRejection } from '../backends/calls/failures.ts';
+import { namedKey } from '../backends/key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { commitCompletion } from '../locks/completion.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
-import { isRejection } from '../runtime/failures.ts';
 import { fenceOf } from '../runtime/options.ts';
 import { type JobState, parseJob, type RunRecord, runsKept } from './jobs.ts';
 

@@ -4,12 +4,12 @@
  */
 
 import { backoffAfter } from '../../base/backoff.ts';
+import { describeError } from '../backends/calls/failures.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
-import { describeError } from '../runtime/failures.ts';
 import { runningWork } from '../runtime/running-work.ts';
-import { traceScheduledRun } from '../tracing.ts';
+import { traceScheduledRun } from '../runtime/tracing.ts';
 import { DueTimes } from './due-times.ts';
 import { JobRecord } from './job-record.ts';
 import type { JobState, RunRecord } from './jobs.ts';

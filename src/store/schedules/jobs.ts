@@ -8,9 +8,9 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
 import { unescaped } from '../../primitives/record-keys.ts';
-import { keyText, namedKey, ownPrefix, strictText } from '../key-layout.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
+import { keyText, namedKey, ownPrefix, strictText } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { withOutcome } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { nextTimeOf } from './timetable.ts';
 

@@ -1,9 +1,9 @@
 /** Tells a job's leader about "run now" requests. A request is a key, so it survives a failover. */
 import { rangeRequest } from '../../mvcc/make-request.ts';
-import { keyText, namedKey, ownPrefix } from '../key-layout.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import { keyText, namedKey, ownPrefix } from '../backends/key-layout.ts';
 import { changesOf } from '../keys/changes.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode } from '../runtime/failures.ts';
 
 const prefix = `${ownPrefix}schedule-request/`;
 /** All jobs of a store share one watch, because each watch occupies a call slot of a remote client. */

@@ -4,10 +4,10 @@
  */
 
 import { whenFired } from '../../base/cancel-signal.ts';
+import { checkNumber } from '../../base/check-number.ts';
 import { checkOptions } from '../../base/known-options.ts';
-import { checkNumber } from '../check-number.ts';
+import { namedKey } from '../backends/key-layout.ts';
 import { lenientReader, numberOf, pushIdsOf, strictly } from '../items/options.ts';
-import { namedKey } from '../key-layout.ts';
 import { campaign } from '../locks/lead.ts';
 import type { Core } from '../runtime/core.ts';
 import { checkWork } from '../runtime/task-tracker.ts';

@@ -4,10 +4,10 @@
  */
 import { warnOnce } from '../../base/warnings.ts';
 import { after } from '../../ports/sleep.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import { ownText } from '../local/own-text.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { hasCode, isTransient } from '../runtime/failures.ts';
 import { Counters, type Windows } from './counters.ts';
 import { Entries, type Entry, sizeOf } from './entries.ts';
 import { countersRange, Layout } from './layout.ts';

@@ -12,11 +12,11 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import { freeCounters, freedPerCall, getCounter, setCounter } from '../../primitives/counter.ts';
 import { getKey, putKey, write } from '../../primitives/keys.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import { writePastQuota } from '../local/past-quota.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { hasCode } from '../runtime/failures.ts';
 import type { CallWindow } from './call-window.ts';
 import { countersRange, type Layout } from './layout.ts';
 

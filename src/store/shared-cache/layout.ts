@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { cacheHeadPrefix, counterPrefix, internalMark } from '../../primitives/record-keys.ts';
-import { wireName } from '../key-layout.ts';
+import { wireName } from '../backends/key-layout.ts';
 
 export const countersRange = { min: 8, default: 2 ** 18, max: 2 ** 24 } as const;
 /** Leaves space for suffixes within the limit of a channel's name. */

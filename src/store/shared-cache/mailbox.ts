@@ -4,9 +4,9 @@ import { randomId } from '../../ports/random.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import * as is from '../../primitives/shape.ts';
+import { keyText } from '../backends/key-layout.ts';
 import { type Link, linkOf } from '../channels/link.ts';
 import { Subscriber } from '../channels/subscriber.ts';
-import { keyText } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 

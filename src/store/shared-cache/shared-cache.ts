@@ -1,8 +1,9 @@
 /** A cache with `get` and `set` for all processes, whose keys and values stay in their memory. */
+
+import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import { checkInteger, checkNumber, durationMsMax } from '../check-number.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Invalidation } from '../local/cache.ts';
 import type { Core } from '../runtime/core.ts';

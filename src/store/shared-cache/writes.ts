@@ -4,9 +4,9 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
+import { Deadline, type Limits } from '../backends/calls/deadline.ts';
+import { hasCode, withOutcome } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
-import { Deadline, type Limits } from '../runtime/deadline.ts';
-import { hasCode, withOutcome } from '../runtime/failures.ts';
 import type { Counters } from './counters.ts';
 import type { Layout } from './layout.ts';
 

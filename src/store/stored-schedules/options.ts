@@ -1,7 +1,9 @@
 /** The public types of stored schedules, and the validation of their options. */
+
+import { checkInteger, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly, type NamesOf, wrongValue } from '../../base/known-options.ts';
-import { checkInteger, durationMsMax } from '../check-number.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import {
   backoffOf,
   flagOf,
@@ -16,7 +18,6 @@ import {
   strictly,
   timeOf,
 } from '../items/options.ts';
-import { nameOfWire } from '../key-layout.ts';
 import { type CallOptions, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { type Settings, type Timing, timesOf } from './record.ts';
 

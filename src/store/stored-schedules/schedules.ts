@@ -1,12 +1,13 @@
 /** `queue.schedules`: schedules that are data, each of which pushes an item to its queue at its times. */
+
+import { checkNumber, countOfWire } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
-import { checkNumber, countOfWire } from '../check-number.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import { escaped, keyBytes } from '../backends/key-layout.ts';
 import { idText, strictly } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { escaped, keyBytes } from '../key-layout.ts';
 import { decoded, encodeValue, type Format } from '../keys/formats.ts';
-import { hasCode } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from '../runtime/options.ts';
 import {
   type ListSchedulesOptions,

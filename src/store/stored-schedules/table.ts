@@ -13,7 +13,7 @@ import { joinBytes } from '../../base/join-bytes.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
-import { keyBytes, keyText, namedKey, nameOfWire, ownPrefix } from '../key-layout.ts';
+import { keyBytes, keyText, namedKey, nameOfWire, ownPrefix } from '../backends/key-layout.ts';
 import type { ByteRange } from '../keys/changes.ts';
 import { type Format, text } from '../keys/formats.ts';
 import { type Entry, Keyspace } from '../keys/keyspace.ts';

@@ -5,15 +5,15 @@
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { getItem } from '../../primitives/queue/inspect.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
-import { derivedId } from '../items/derived-ids.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import { wireName } from '../backends/key-layout.ts';
 import { strictly } from '../items/options.ts';
+import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { wireName } from '../key-layout.ts';
 import { changesOf } from '../keys/changes.ts';
+import { derivedId } from '../keys/derived-ids.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import { campaign } from '../locks/lead.ts';
-import { describePush } from '../queues/push-args.ts';
-import { hasCode } from '../runtime/failures.ts';
 import { afterDue, type ScheduleRecord } from './record.ts';
 import { type Due, ScheduleTable, type Stored } from './table.ts';
 

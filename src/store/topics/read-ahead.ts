@@ -3,7 +3,7 @@
  * for its turn, so it must keep reading, or they would push its next messages out of the retention.
  */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import type { Retention } from '../retention.ts';
+import type { Retention } from '../runtime/retention.ts';
 
 /** Consecutive messages. There may be none. */
 export interface Page {

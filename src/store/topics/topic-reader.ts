@@ -1,9 +1,9 @@
 /** A subscriber's position in a topic, and the long polls that advance it. */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { followTopic, lastOffset, readTopic, type TopicPage } from '../../primitives/topic.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode } from '../runtime/failures.ts';
 
 type Page = Reply<TopicPage | null>;
 

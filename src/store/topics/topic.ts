@@ -1,11 +1,13 @@
 /** Publish and subscribe. All subscribers see one order, and can resume from an offset. */
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { checkInteger, checkNumber, wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { lastOffset, publish } from '../../primitives/topic.ts';
-import { checkInteger, checkNumber, wireDuration } from '../check-number.ts';
-import { wireName } from '../key-layout.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import { hasCode, isRejection } from '../backends/calls/failures.ts';
+import { wireName } from '../backends/key-layout.ts';
 import {
   decoded,
   encodeValue,
@@ -15,11 +17,9 @@ import {
   whenEncoded,
 } from '../keys/formats.ts';
 import type { PreparedMessage } from '../keys/write-buffer.ts';
-import { type Retention, retentionOf } from '../retention.ts';
 import type { Core } from '../runtime/core.ts';
-import type { Limits } from '../runtime/deadline.ts';
-import { hasCode, isRejection } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { type Retention, retentionOf } from '../runtime/retention.ts';
 import { type Page, ReadAhead } from './read-ahead.ts';
 import { hasTopicRemoval, TopicReader } from './topic-reader.ts';
 

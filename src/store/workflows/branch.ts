@@ -1,6 +1,6 @@
 /** A run's calls, and the tree of branches that `race()` and `map()` make them in. */
 import type { Step, StepRef } from '../../primitives/workflow/journal.ts';
-import { escaped } from '../key-layout.ts';
+import { escaped } from '../backends/key-layout.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
 
 export type CallState =

@@ -3,7 +3,7 @@ import { CancelController } from '../../base/cancel-signal.ts';
 import { stoppingMs } from '../../primitives/queue/stopping.ts';
 import { type Ending, type LateStep, reportStopping } from '../../primitives/queue/wind-down.ts';
 import { failureText } from '../../primitives/workflow/journal.ts';
-import { isRejection } from '../runtime/failures.ts';
+import { isRejection } from '../backends/calls/failures.ts';
 import type { StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 

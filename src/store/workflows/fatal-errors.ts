@@ -4,7 +4,7 @@
  * wrongly. Such a call never returns, and the run fails.
  */
 import type { Step } from '../../primitives/workflow/journal.ts';
-import { hasCode } from '../runtime/failures.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { wasFatal } from './recorded-failure.ts';
 
 /** Whether a recorded failure is such an error, of this run or of its child. */

@@ -4,7 +4,7 @@
  */
 import { nextSlice } from '../../ports/sleep.ts';
 import { recordMapList } from '../../primitives/workflow/branch-rules.ts';
-import { hasCode } from '../runtime/failures.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { Call } from './branch.ts';
 import type { MapSlots } from './map-slots.ts';
 import type { StepCommands } from './step-commands.ts';

@@ -1,9 +1,9 @@
 /** `run.map()`. It records nothing itself: its outcome follows from those of its branches. */
 
+import { checkNumber } from '../../base/check-number.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { groupPath } from '../../primitives/workflow/step-record.ts';
-import { checkNumber } from '../check-number.ts';
 import { numberOf } from '../items/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';

@@ -1,6 +1,7 @@
 /** Reads how long a sleep or wait lasts. Each function throws `invalid-config`. */
+
+import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
-import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 
 export function sleepMsOf(durationMs: number): number {
   if (typeof durationMs !== 'number' || Number.isNaN(durationMs))

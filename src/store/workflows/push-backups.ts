@@ -8,9 +8,9 @@ import type { Changes } from '../../primitives/changes.ts';
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { itemOutcomes } from '../../primitives/queue/inspect.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
-import { Flushes } from '../flush.ts';
-import { isDerived } from '../items/derived-ids.ts';
+import { isDerived } from '../keys/derived-ids.ts';
 import type { Core } from '../runtime/core.ts';
+import { Flushes } from '../runtime/flush.ts';
 import type { StepHost } from './step-host.ts';
 
 type Host = Pick<StepHost, 'context' | 'id' | 'claim' | 'details' | 'session' | 'renewed'>;

@@ -1,9 +1,9 @@
 /** What a race reports about its losers. It comes from their records, so every replay reports the same. */
 import { keyOf, labelOf, type Step } from '../../primitives/workflow/step-record.ts';
+import { describeError, hasCode } from '../backends/calls/failures.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import { isPermanent, PermanentError } from '../items/item-run.ts';
-import { nameOfWire } from '../key-layout.ts';
 import type { Json } from '../keys/formats.ts';
-import { describeError, hasCode } from '../runtime/failures.ts';
 import type { Branch } from './branch.ts';
 import { reviveFailure } from './recorded-failure.ts';
 

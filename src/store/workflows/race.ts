@@ -16,7 +16,7 @@ import {
   refOf,
   type Step,
 } from '../../primitives/workflow/step-record.ts';
-import { escaped } from '../key-layout.ts';
+import { escaped } from '../backends/key-layout.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';

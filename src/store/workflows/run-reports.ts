@@ -13,12 +13,12 @@ import {
   type Step,
   type StepRef,
 } from '../../primitives/workflow/step-record.ts';
-import { deletingCopies, hasCopy } from '../compat/event-copies.ts';
-import { derivedId } from '../items/derived-ids.ts';
-import { escaped } from '../key-layout.ts';
+import { escaped } from '../backends/key-layout.ts';
+import { derivedId } from '../keys/derived-ids.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { Reply } from '../runtime/calls.ts';
+import { deletingCopies, hasCopy } from './event-copies.ts';
 import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
 import {
   holdsKeptEvent,

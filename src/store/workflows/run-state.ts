@@ -1,10 +1,10 @@
 /** The lifecycle of one execution: when it suspends, hands over, halts or ends. */
 import { CancelController } from '../../base/cancel-signal.ts';
+import { wireDuration } from '../../base/check-number.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import { releasedLimits } from '../../primitives/workflow/journal.ts';
-import { wireDuration } from '../check-number.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Branch, Call } from './branch.ts';

@@ -9,9 +9,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
 import { holdsEvent, labelOf, type Step } from '../../primitives/workflow/step-record.ts';
-import { encodeCopy, hasCopy, prefixOf } from '../compat/event-copies.ts';
-import { hasCode, isRejection } from '../runtime/failures.ts';
+import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { CallOrder } from './call-order.ts';
+import { encodeCopy, hasCopy, prefixOf } from './event-copies.ts';
 import type { StepRunner } from './step-runner.ts';
 
 export const holdsKeptEvent = (step: Step): boolean => holdsEvent(step) && step.kept !== undefined;

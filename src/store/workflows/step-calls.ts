@@ -1,5 +1,6 @@
 /** The work behind one call of a handler: running a step's attempt, and recording its outcome. */
 
+import { wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import type { LateStep } from '../../primitives/queue/wind-down.ts';
@@ -12,13 +13,12 @@ import {
   startStep,
   stopStep,
 } from '../../primitives/workflow/workflow-steps.ts';
-import { wireDuration } from '../check-number.ts';
-import { DerivedIds, type Origin } from '../items/derived-ids.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { isPermanent } from '../items/item-run.ts';
+import { DerivedIds, type Origin } from '../keys/derived-ids.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
-import { hasCode } from '../runtime/failures.ts';
-import { traceStep } from '../tracing.ts';
+import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
 import type { MapLists } from './map-lists.ts';
 import { warnAboutOwnPush } from './misuse.ts';

@@ -4,9 +4,9 @@ import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { dueMsOf } from '../../primitives/queue/key-layout.ts';
 import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/workflow/steps.ts';
-import type { Origin } from '../items/derived-ids.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { nameOfWire } from '../key-layout.ts';
+import type { Origin } from '../keys/derived-ids.ts';
 import type { Work } from '../runtime/running-work.ts';
 import type { Session } from '../runtime/session.ts';
 

@@ -1,7 +1,8 @@
 /** The attempts, backoff and timeout of a workflow's step. */
+
+import { checkNumber, wireCount, wireDuration } from '../../base/check-number.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import { checkNumber, wireCount, wireDuration } from '../check-number.ts';
 import {
   checkRetryMs,
   crashesOf,

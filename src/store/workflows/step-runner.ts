@@ -11,7 +11,7 @@ import { has } from '../../base/prototypes.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { journalLimits } from '../../primitives/workflow/journal.ts';
 import { isMarker, keyOf, type Step, type StepRef } from '../../primitives/workflow/step-record.ts';
-import { ownCauseOf } from '../runtime/failures.ts';
+import { ownCauseOf } from '../backends/calls/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { type CallContext, callContexts } from './call-context.ts';

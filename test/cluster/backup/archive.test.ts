@@ -14,8 +14,8 @@ import { readSegment } from '../../../src/member/archive/segment.ts';
 import { directoryReaches } from '../../../src/member/archive/stopped-log.ts';
 import { directoryBackup } from '../../../src/member/backup/directory-backup.ts';
 import type { Bucket } from '../../../src/ports/bucket.ts';
-import { openBackend } from '../../../src/store/open.ts';
-import { storeOn } from '../../../src/store/open-options.ts';
+import { openBackend } from '../../../src/store/backends/embedded/open-backend.ts';
+import { storeOn } from '../../../src/store/backends/embedded/open-options.ts';
 import { Ledger } from '../../member-world/ledger.ts';
 import { type ArchiveWorld, type Host, never, test, utf8 } from '../rigs/archive-world.ts';
 

@@ -7,8 +7,12 @@ import { QuorateError } from '../../../src/base/errors.ts';
 import { openBucket } from '../../../src/platform/bucket/open-bucket.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import type { Bucket, BucketOptions } from '../../../src/ports/bucket.ts';
-import { joinBucket, serveBucket, splitBucket } from '../../../src/store/thread/bucket-calls.ts';
-import { Channel } from '../../../src/store/thread/channel.ts';
+import {
+  joinBucket,
+  serveBucket,
+  splitBucket,
+} from '../../../src/store/backends/thread/bucket-calls.ts';
+import { Channel } from '../../../src/store/backends/thread/channel.ts';
 import { bucketSuite, bytesOf } from '../rigs/bucket-suite.ts';
 import { MemoryBucket } from '../rigs/memory-bucket.ts';
 import { startMockS3 } from '../rigs/mock-s3.ts';

@@ -1,7 +1,7 @@
 /** A store that runs out of space heals, whichever member noticed it, and its replicas stay ready. */
 import { expect, test, vi } from 'vitest';
 import type { KvParts } from '../../../src/kv/service.ts';
-import { spaceUsage } from '../../../src/store/space-usage.ts';
+import { spaceUsage } from '../../../src/store/runtime/space-usage.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from '../rigs/cluster-world.ts';
 
 const quotaBytes = 2 ** 20;

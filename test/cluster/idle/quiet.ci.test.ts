@@ -4,7 +4,7 @@ import { Peers } from '../../../src/engine/peers/peers.ts';
 import { SimClock } from '../../../src/sim/sim-clock.ts';
 import { SimStream } from '../../../src/sim/sim-stream.ts';
 import type { WatchReceiver } from '../../../src/store/backends/backend.ts';
-import { keyBytes } from '../../../src/store/key-layout.ts';
+import { keyBytes } from '../../../src/store/backends/key-layout.ts';
 import { json } from '../../../src/store.ts';
 import { ClusterWorld, type Replica } from '../rigs/cluster-world.ts';
 

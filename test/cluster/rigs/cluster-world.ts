@@ -20,8 +20,11 @@ import type { Ports } from '../../../src/ports/ports.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { World } from '../../../src/sim/world.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
-import { openBackend } from '../../../src/store/open.ts';
-import { type OpenStoreOptions, storeOn } from '../../../src/store/open-options.ts';
+import { openBackend } from '../../../src/store/backends/embedded/open-backend.ts';
+import {
+  type OpenStoreOptions,
+  storeOn,
+} from '../../../src/store/backends/embedded/open-options.ts';
 import type { Store } from '../../../src/store/store.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
 

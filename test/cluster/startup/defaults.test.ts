@@ -1,6 +1,6 @@
 /** The options that `cluster` turns on. */
 import { expect, test } from 'vitest';
-import { withClusterDefaults } from '../../../src/store/open-options.ts';
+import { withClusterDefaults } from '../../../src/store/backends/embedded/open-options.ts';
 
 const options = { dataDir: 'data', cluster: { bucket: 'bucket' } };
 

@@ -1,9 +1,9 @@
 /** The timeouts and argument bounds that the cache, session and rate-limit adapters share. */
 import { expect, it } from 'vitest';
+import { SessionMap } from '../../../src/adapters/express-session/session-map.ts';
+import { HitCounts } from '../../../src/adapters/hit-counts.ts';
 import { NodeCrypto } from '../../../src/platform/crypto/node-crypto.ts';
 import { countHits } from '../../../src/primitives/hit-count.ts';
-import { HitCounts } from '../../../src/store/adapters/hit-counts.ts';
-import { SessionMap } from '../../../src/store/adapters/sessions/session-map.ts';
 import { forever, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 

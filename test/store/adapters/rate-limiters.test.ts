@@ -1,11 +1,11 @@
 /** The rate-limit adapters on virtual time. `test/package` runs them in their frameworks. */
 import { describe, expect, it } from 'vitest';
+import { HitCounts } from '../../../src/adapters/hit-counts.ts';
 import { RateLimitStore } from '../../../src/express-rate-limit.ts';
 import { type FastifyStore, rateLimitStore } from '../../../src/fastify-rate-limit.ts';
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { ThrottlerStore } from '../../../src/nestjs-throttler.ts';
 import { NodeCrypto } from '../../../src/platform/crypto/node-crypto.ts';
-import { HitCounts } from '../../../src/store/adapters/hit-counts.ts';
 import { memoryStore } from '../../../src/store.ts';
 import { rejects } from '../support/rig.ts';
 

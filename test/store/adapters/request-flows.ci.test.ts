@@ -6,9 +6,9 @@ import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { MemoryStore, type Options } from 'express-rate-limit';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { untracked } from '../../../src/adapters/express-session/field-use.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { RateLimitStore } from '../../../src/express-rate-limit.ts';
-import { untracked } from '../../../src/store/adapters/sessions/field-use.ts';
 import { sized } from '../../soak/sized.ts';
 import { numbers, rig } from '../support/rig.ts';
 import {

@@ -1,6 +1,6 @@
 /** The expiring values behind the cache and session adapters. */
 import { expect, it, vi } from 'vitest';
-import { SessionMap } from '../../../src/store/adapters/sessions/session-map.ts';
+import { SessionMap } from '../../../src/adapters/express-session/session-map.ts';
 import type { Store } from '../../../src/store.ts';
 import { rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';

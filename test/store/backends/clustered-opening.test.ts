@@ -1,7 +1,10 @@
 /** A backend with the `cluster` option that cannot open reports why, and leaves no member running. */
 import { expect, it } from 'vitest';
 import type { Member } from '../../../src/member/member.ts';
-import { type ClusteredInit, openClusteredBackend } from '../../../src/store/clustered.ts';
+import {
+  type ClusteredInit,
+  openClusteredBackend,
+} from '../../../src/store/backends/embedded/clustered.ts';
 import { ClusterWorld, secret, tuning } from '../../cluster/rigs/cluster-world.ts';
 
 function open(world: ClusterWorld, serve: ClusteredInit['serve'], signal: AbortSignal) {

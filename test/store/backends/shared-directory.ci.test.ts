@@ -14,11 +14,11 @@ import { openLocalLink } from '../../../src/platform/net/local-link.ts';
 import { nodePorts } from '../../../src/platform/node-ports.ts';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import type { BackendCloseOptions } from '../../../src/store/backends/backend.ts';
-import { SwitchingBackend } from '../../../src/store/backends/switching-backend.ts';
 import {
   openSharedBackend,
   type SharedBackendInit,
-} from '../../../src/store/share/shared-backend.ts';
+} from '../../../src/store/backends/share/shared-backend.ts';
+import { SwitchingBackend } from '../../../src/store/backends/switching-backend.ts';
 import { type OpenStoreOptions, openStore, type Store } from '../../../src/store.ts';
 import { Program } from '../../processes/program.ts';
 import { patienceMs, patientStore, until } from '../../processes/waiting.ts';

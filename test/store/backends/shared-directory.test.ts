@@ -7,7 +7,7 @@ import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import {
   openSharedBackend,
   type SharedBackendInit,
-} from '../../../src/store/share/shared-backend.ts';
+} from '../../../src/store/backends/share/shared-backend.ts';
 import { QuorateError } from '../../../src/store.ts';
 import { failing, forever, override, rejects, whenAborted } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

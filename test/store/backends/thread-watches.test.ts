@@ -3,9 +3,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { KeyEvent } from '../../../src/mvcc/request.ts';
 import type { Backend, WatchReceiver } from '../../../src/store/backends/backend.ts';
-import { keyBytes } from '../../../src/store/key-layout.ts';
-import { Channel } from '../../../src/store/thread/channel.ts';
-import { proxyWatches, serveWatches } from '../../../src/store/thread/watches.ts';
+import { keyBytes } from '../../../src/store/backends/key-layout.ts';
+import { Channel } from '../../../src/store/backends/thread/channel.ts';
+import { proxyWatches, serveWatches } from '../../../src/store/backends/thread/watches.ts';
 import { memoryStore } from '../../../src/store.ts';
 
 it("reports a quiet watch's progress on request, without waiting for a timer", async () => {

@@ -13,7 +13,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { consoleListener } from '../../../src/console.ts';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { pack, unpack } from '../../../src/store/thread/cloning.ts';
+import { pack, unpack } from '../../../src/store/backends/thread/cloning.ts';
 import { type OpenStoreOptions, openStore, QuorateError, type Store } from '../../../src/store.ts';
 import { patientStore } from '../../processes/waiting.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';

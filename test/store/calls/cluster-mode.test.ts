@@ -2,9 +2,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { encodeMessage, type Status } from '../../../src/primitives/native/protocol.ts';
 import { receiptRetentionMs } from '../../../src/primitives/native/receipts.ts';
+import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { ClusterMode } from '../../../src/store/runtime/cluster-mode.ts';
-import { RetryingClient } from '../../../src/store/runtime/retrying-client.ts';
 import { failing, forever, type Overrides, override, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 

@@ -1,10 +1,10 @@
 /** On etcd's API: which calls share a transaction or a lease, and who pauses on a contended key. */
 import { describe, expect, it, vi } from 'vitest';
 import { putRequest } from '../../../src/mvcc/make-request.ts';
+import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { ContentionBackoff } from '../../../src/store/etcd/optimistic/contention-backoff.ts';
-import { SharedLeases } from '../../../src/store/etcd/optimistic/shared-leases.ts';
-import { RetryingClient } from '../../../src/store/runtime/retrying-client.ts';
+import { ContentionBackoff } from '../../../src/store/runtime/optimistic/contention-backoff.ts';
+import { SharedLeases } from '../../../src/store/runtime/optimistic/shared-leases.ts';
 import { Session } from '../../../src/store/runtime/session.ts';
 import { failing, override, rejects, rig } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

@@ -2,8 +2,8 @@
 import { expect, it, vi } from 'vitest';
 import { timerDelayMsMax } from '../../../src/ports/clock.ts';
 import { after } from '../../../src/ports/sleep.ts';
+import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { RetryingClient } from '../../../src/store/runtime/retrying-client.ts';
 import { QuorateError } from '../../../src/store.ts';
 import { fail, failing, forever, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

@@ -4,11 +4,11 @@ import { Gauge, Registry } from '../../../src/member/monitoring/prometheus.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { samplesPerTurn, slicedRegistry } from '../../../src/store/metrics/sliced-registry.ts';
 import {
   deliveredBytesPerTurnMax,
   deliveriesPerTurnMax,
 } from '../../../src/store/runtime/delivery-budget.ts';
-import { samplesPerTurn, slicedRegistry } from '../../../src/store/sliced-registry.ts';
 import { Store } from '../../../src/store/store.ts';
 import { numbers } from '../support/rig.ts';
 

@@ -1,7 +1,7 @@
 /** How long a closing store waits for the handlers that it runs. */
 import { expect, it, vi } from 'vitest';
+import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { RetryingClient } from '../../../src/store/runtime/retrying-client.ts';
 import { TaskTracker } from '../../../src/store/runtime/task-tracker.ts';
 import { failing, forever, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

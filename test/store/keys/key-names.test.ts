@@ -7,7 +7,7 @@ import {
   nameOfWire,
   strictText,
   wireName,
-} from '../../../src/store/key-layout.ts';
+} from '../../../src/store/backends/key-layout.ts';
 import { rejects } from '../support/rig.ts';
 
 it.each([

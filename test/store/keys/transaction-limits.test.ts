@@ -1,7 +1,7 @@
 /** The limits of a transaction: its size in bytes, the TTLs of its puts, and its reruns. */
 import { describe, expect, it } from 'vitest';
+import { durationMsMax } from '../../../src/base/check-number.ts';
 import { embeddedRequestBytesMax } from '../../../src/primitives/native/protocol.ts';
-import { durationMsMax } from '../../../src/store/check-number.ts';
 import type { Writes } from '../../../src/store/keys/write-buffer.ts';
 import { bytes } from '../../../src/store.ts';
 import { rejects, rig } from '../support/rig.ts';

@@ -1,6 +1,7 @@
 /** Channels: order, drops and gaps, lost responses, and Socket.IO on top of them. */
 import { Server } from 'socket.io';
 import { expect, it, vi } from 'vitest';
+import { Discovery } from '../../../src/adapters/socket-io/discovery.ts';
 import { hasCode } from '../../../src/base/has-code.ts';
 import {
   decodePacket,
@@ -11,7 +12,6 @@ import {
 } from '../../../src/kv/channels/protocol.ts';
 import { messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { createAdapter, createEmitter } from '../../../src/socket.io.ts';
-import { Discovery } from '../../../src/store/adapters/socket-io/discovery.ts';
 import type { AttemptLimits } from '../../../src/store/backends/backend.ts';
 import { RemoteBackend } from '../../../src/store/backends/remote-backend.ts';
 import { bytes, json, memoryStore, type Store, text } from '../../../src/store.ts';

@@ -3,8 +3,8 @@ import { promisify } from 'node:util';
 import type { Request, Response } from 'express';
 import session from 'express-session';
 import { expect, it, vi } from 'vitest';
+import { LocalSessions } from '../../../src/adapters/express-session/local-sessions.ts';
 import { localSessions, sessionStore } from '../../../src/express-session.ts';
-import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
 import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
 import {
   localSite,

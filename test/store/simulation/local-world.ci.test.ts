@@ -1,7 +1,7 @@
 /** The local calls keep their promises under simulated faults, and each checker catches a planted bug. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
-import { SessionMap } from '../../../src/store/adapters/sessions/session-map.ts';
+import { LocalSessions } from '../../../src/adapters/express-session/local-sessions.ts';
+import { SessionMap } from '../../../src/adapters/express-session/session-map.ts';
 import { Subscriber } from '../../../src/store/channels/subscriber.ts';
 import { bytes, text } from '../../../src/store/keys/formats.ts';
 import { CachedValues } from '../../../src/store/local/cached-values.ts';

@@ -1,7 +1,7 @@
 /** A small bank as a machine, opened on two instances of a store on virtual time. */
 
 import { latin1, latin1Bytes } from '../../../src/base/latin1.ts';
-import { nameOfWire } from '../../../src/store/key-layout.ts';
+import { nameOfWire } from '../../../src/store/backends/key-layout.ts';
 import { machine, map, Refusal, type StoreOptions } from '../../../src/store.ts';
 import { rig } from './rig.ts';
 import type { VirtualCluster } from './virtual-cluster.ts';

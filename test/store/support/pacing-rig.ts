@@ -5,7 +5,7 @@ import type { QuorateError } from '../../../src/base/errors.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
-import type { Retention } from '../../../src/store/retention.ts';
+import type { Retention } from '../../../src/store/runtime/retention.ts';
 import { Store } from '../../../src/store/store.ts';
 import { messageBytesPerTurnMax } from '../../../src/store/topics/pacing.ts';
 import type { Subscription } from '../../../src/store/topics/topic.ts';

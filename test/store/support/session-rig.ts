@@ -5,8 +5,8 @@ import { promisify } from 'node:util';
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express';
 import session, { type SessionOptions } from 'express-session';
 import { onTestFinished, vi } from 'vitest';
+import { BusySessions } from '../../../src/adapters/express-session/busy-sessions.ts';
 import { type LocalSessionOptions, localSessions } from '../../../src/express-session.ts';
-import { BusySessions } from '../../../src/store/adapters/sessions/busy-sessions.ts';
 import type { Store } from '../../../src/store.ts';
 
 export const sessionOptions = { secret: 'test', resave: false, saveUninitialized: false };

@@ -1,8 +1,8 @@
 /** The pacing of subscribers under long bursts and backlogs. */
 
 import { expect, it } from 'vitest';
-import type { Retention } from '../../../src/store/retention.ts';
 import { deliveriesPerTurnMax } from '../../../src/store/runtime/delivery-budget.ts';
+import type { Retention } from '../../../src/store/runtime/retention.ts';
 import { readAheadBytesMax, retainedPagesMin } from '../../../src/store/topics/read-ahead.ts';
 import { awaited, offsets, setUp, size, subscribers, upTo } from '../support/pacing-rig.ts';
 import { numbers } from '../support/rig.ts';

@@ -2,8 +2,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { Lane } from '../../../src/ports/scheduler.ts';
-import type { Retention } from '../../../src/store/retention.ts';
 import { deliveriesPerTurnMax } from '../../../src/store/runtime/delivery-budget.ts';
+import type { Retention } from '../../../src/store/runtime/retention.ts';
 import { ReadAhead, retainedPagesMin, shareBytes } from '../../../src/store/topics/read-ahead.ts';
 import { TopicReader } from '../../../src/store/topics/topic-reader.ts';
 import {

@@ -1,7 +1,7 @@
 /** What the store hands to a tracing SDK: attributes, the stored context and the parent that it rebuilds. */
 import type { Context, Span, SpanOptions, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { activeTrace, startItemSpan, traceStep } from '../../../src/store/tracing.ts';
+import { activeTrace, startItemSpan, traceStep } from '../../../src/store/runtime/tracing.ts';
 import { QuorateError } from '../../../src/store.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 

@@ -4,11 +4,11 @@ import { CancelController } from '../../../src/base/cancel-signal.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { decodeMessage, encodeMessage } from '../../../src/primitives/native/protocol.ts';
 import type { WaitsRequest, WaitsResponse } from '../../../src/primitives/native/wait-protocol.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import {
   WaitMultiplexer,
   type WaitMultiplexerInit,
-} from '../../../src/store/runtime/wait-multiplexer.ts';
+} from '../../../src/store/backends/calls/wait-multiplexer.ts';
+import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { numbers } from '../support/rig.ts';
 
 function multiplexer(reportsProgress = false) {

@@ -4,10 +4,10 @@ import { expect, it, vi } from 'vitest';
 import { knownFeatures } from '../../../src/base/features.ts';
 import { encodeMessage } from '../../../src/primitives/native/protocol.ts';
 import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
+import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { ClusterMode } from '../../../src/store/runtime/cluster-mode.ts';
 import { Polls, singlePollsMax } from '../../../src/store/runtime/polls.ts';
-import { RetryingClient } from '../../../src/store/runtime/retrying-client.ts';
 import { failing, forever, numbers, override, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 

@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SendOrStart } from '../../../src/primitives/workflow/send-or-start.ts';
-import { DerivedIds } from '../../../src/store/items/derived-ids.ts';
+import { DerivedIds } from '../../../src/store/keys/derived-ids.ts';
 import { MapSlots } from '../../../src/store/workflows/map-slots.ts';
 import { PatchCheck } from '../../../src/store/workflows/patch-check.ts';
 import { StepCommands } from '../../../src/store/workflows/step-commands.ts';

@@ -1,7 +1,7 @@
 /** Scenarios for reused ids, the outcomes of items, atomic writes and hit counts. */
 import { expect } from 'vitest';
+import { HitCounts } from '../../../../src/adapters/hit-counts.ts';
 import { NodeCrypto } from '../../../../src/platform/crypto/node-crypto.ts';
-import { HitCounts } from '../../../../src/store/adapters/hit-counts.ts';
 import { type ItemInfo, json, type Store, type Writes } from '../../../../src/store.ts';
 import { numbers, whenAborted } from '../rig.ts';
 import { outcomeOf } from './native-workload.ts';

@@ -1,8 +1,9 @@
 /** A service that uses all local calls on a simulated cluster, while faults happen. */
+
+import { LocalSessions } from '../../../../src/adapters/express-session/local-sessions.ts';
+import type { SessionContent } from '../../../../src/adapters/express-session/stored-sessions.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/ports/sleep.ts';
-import { LocalSessions } from '../../../../src/store/adapters/sessions/local-sessions.ts';
-import type { SessionContent } from '../../../../src/store/adapters/sessions/stored-sessions.ts';
 import { json } from '../../../../src/store/keys/formats.ts';
 import { localStateOf } from '../../../../src/store/local/local-state.ts';
 import { ClusterWorld, type Replica } from '../../../cluster/rigs/cluster-world.ts';

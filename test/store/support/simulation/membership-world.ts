@@ -5,9 +5,12 @@ import { type Operator, operateMembers } from '../../../../src/operator/operator
 import { type Logger, silentLogger } from '../../../../src/ports/logger.ts';
 import { World } from '../../../../src/sim/world.ts';
 import type { Served } from '../../../../src/store/backends/backend.ts';
+import { openBackend } from '../../../../src/store/backends/embedded/open-backend.ts';
+import {
+  type OpenStoreOptions,
+  storeOn,
+} from '../../../../src/store/backends/embedded/open-options.ts';
 import { connectMembersOn } from '../../../../src/store/connect.ts';
-import { openBackend } from '../../../../src/store/open.ts';
-import { type OpenStoreOptions, storeOn } from '../../../../src/store/open-options.ts';
 import type { Store, StoreOptions } from '../../../../src/store/store.ts';
 
 export interface Instance extends Served {

@@ -1,7 +1,7 @@
 /** Drains, abandoned handlers, due order, hit counts and strict options, on every backend. */
 import { expect, it, onTestFinished } from 'vitest';
+import { HitCounts } from '../../../../src/adapters/hit-counts.ts';
 import { NodeCrypto } from '../../../../src/platform/crypto/node-crypto.ts';
-import { HitCounts } from '../../../../src/store/adapters/hit-counts.ts';
 import { json } from '../../../../src/store.ts';
 import { forever, items, rejects, whenAborted } from '../rig.ts';
 import { type Define, setUp } from './feature-fixture.ts';

@@ -1,0 +1,105 @@
+/** The sessions in the store, read and written exactly. */
+import { durationMsMax } from '../../base/check-number.ts';
+import type { CallOptions } from '../../store/runtime/options.ts';
+import type { Store } from '../../store/store.ts';
+import { replaceSession } from './replace.ts';
+import { type Seen, SessionMap } from './session-map.ts';
+
+/** The session fields that the store reads. */
+export interface SessionContent {
+  readonly cookie?: { readonly expires?: Date | string | null | undefined };
+}
+
+/** What a library's store is built on. A result that needs no call to the store is not a promise. */
+export interface Sessions {
+  readonly map: SessionMap<SessionContent>;
+  get(id: string): SessionContent | Promise<SessionContent | undefined>;
+  /** The library has made its own object from the result of `get`. */
+  adopt(loaded: SessionContent, session: SessionContent): void;
+  /** @param generation makes the save conditional, see `replaceSession` */
+  set(id: string, session: SessionContent, generation?: string): Promise<void>;
+  touch(id: string, session: SessionContent): Promise<void> | undefined;
+  destroy(id: string): Promise<unknown>;
+  clear(): Promise<void>;
+}
+
+export interface SessionSettings {
+  readonly prefix: string;
+  readonly ttlMs: number;
+  readonly call: CallOptions;
+}
+
+/**
+ * How long the library wants a session kept. Without a valid date, as after `expires = false`, that is `ttlMs`.
+ *
+ * @param seen what the session was read as. If its expiry has passed since, it is renewed: the library does
+ *   so only when the response ends, which is too late for an explicit `save()`.
+ */
+export function lifetimeMs({ cookie }: SessionContent, ttlMs: number, seen?: Seen): number {
+  const expiresMs = expiresMsOf(cookie);
+  if (Number.isNaN(expiresMs)) return ttlMs;
+  const leftMs = Math.min(expiresMs - Date.now(), durationMsMax);
+  if (leftMs > 0 || seen === undefined) return leftMs;
+  const loaded = JSON.parse(seen.text).value?.cookie;
+  const hasPassed = expiresMsOf(loaded) === expiresMs && loaded.originalMaxAge > 0;
+  return hasPassed ? loaded.originalMaxAge : leftMs;
+}
+
+function expiresMsOf(cookie: SessionContent['cookie']): number {
+  return cookie?.expires ? new Date(cookie.expires).getTime() : Number.NaN;
+}
+
+/** A touch changes only the cookie, whose expiry the library has reset. */
+export const withCookieOf =
+  ({ cookie }: SessionContent) =>
+  (before: SessionContent): SessionContent =>
+    cookie === undefined ? before : { ...before, cookie };
+
+export class StoredSessions implements Sessions {
+  readonly map: SessionMap<SessionContent>;
+  readonly #ttlMs: number;
+  /** What each request last read or wrote, so that its touch needs no read. */
+  readonly #seen = new WeakMap<SessionContent, Seen | undefined>();
+
+  constructor(store: Store, { prefix, ttlMs, call }: SessionSettings) {
+    this.map = new SessionMap(store, prefix, call);
+    this.#ttlMs = ttlMs;
+  }
+
+  async get(id: string): Promise<SessionContent | undefined> {
+    const found = await this.map.read(id);
+    if (found !== undefined) this.#remember(found.value, found.seen);
+    return found?.value;
+  }
+
+  adopt(loaded: SessionContent, session: SessionContent): void {
+    this.#remember(session, this.#seen.get(loaded));
+  }
+
+  async set(id: string, session: SessionContent, generation?: string): Promise<void> {
+    const ttlMs = lifetimeMs(session, this.#ttlMs, this.#seen.get(session));
+    this.#seen.delete(session);
+    if (generation !== undefined)
+      await replaceSession(this.map, { id, generation, draftFor: () => ({ session, ttlMs }) });
+    else this.#remember(session, await this.map.write(id, session, ttlMs));
+  }
+
+  touch(id: string, session: SessionContent): Promise<void> {
+    const seen = this.#seen.get(session);
+    // A caller that keeps the object, as for a WebSocket, reads again for its next touch.
+    this.#seen.delete(session);
+    return this.map.touch(id, lifetimeMs(session, this.#ttlMs), withCookieOf(session), { seen });
+  }
+
+  destroy(id: string): Promise<unknown> {
+    return this.map.delete(id);
+  }
+
+  clear(): Promise<void> {
+    return this.map.clear();
+  }
+
+  #remember(session: SessionContent, seen: Seen | undefined): void {
+    if (typeof session === 'object' && session !== null) this.#seen.set(session, seen);
+  }
+}

@@ -1,0 +1,95 @@
+/** Waits until the acknowledged writes are in the bucket. */
+import { QuorateError } from '../../base/errors.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import type { AttemptLimits } from '../backends/backend.ts';
+import type { Limits } from '../backends/calls/deadline.ts';
+import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { spansRestore } from '../backends/calls/unflushed-writes.ts';
+import { ownPrefix } from '../backends/key-layout.ts';
+
+/** Bounds how long later calls wait behind an attempt whose callers may have given up. */
+const attemptMsMax = 30_000;
+
+/**
+ * Only a `flush` reads a revision, for which a worker's user may lack the permission. A `paced-upload` may
+ * wait, so that others share it.
+ */
+type Purpose = 'flush' | 'upload' | 'paced-upload';
+
+/** One attempt is in flight, and the calls made meanwhile share the next. */
+export class Flushes {
+  readonly #client: RetryingClient;
+  readonly #purpose: Purpose;
+  /** Settles when the latest attempt has. Never rejects. */
+  #latest: Promise<unknown> = Promise.resolve();
+  #next: Promise<number | undefined> | undefined;
+  #reading: Promise<number> | undefined;
+
+  constructor(client: RetryingClient, purpose: Purpose = 'flush') {
+    this.#client = client;
+    this.#purpose = purpose;
+  }
+
+  /** Any recovery counts as a loss, because the callback may have skipped a write that it found done. */
+  async flushAfter<Result>(write: () => Result | Promise<Result>, limits: Limits): Promise<Result> {
+    const before = await this.#client.retry(limits, () => this.#recentRevision());
+    const result = await write();
+    const after = await this.#client.retry(limits, () => this.#join());
+    if (after !== undefined && spansRestore(before, after)) throw writesLost();
+    return result;
+  }
+
+  async flush(limits: Limits): Promise<void> {
+    const mayBeLost = this.#client.unflushed.begin();
+    const revision = await this.#client.retry(limits, () => this.#join());
+    if (revision !== undefined && mayBeLost()) throw writesLost();
+  }
+
+  /** Like `flush`, for a caller that notices a recovery by itself. */
+  async upload(limits: Limits): Promise<void> {
+    await this.#client.retry(limits, () => this.#join());
+  }
+
+  /** Callers share a read in flight: a stale revision can only cause a false alarm. */
+  #recentRevision(): Promise<number> {
+    this.#reading ??= this.#revision().finally(() => {
+      this.#reading = undefined;
+    });
+    return this.#reading;
+  }
+
+  #join(): Promise<number | undefined> {
+    if (this.#next !== undefined) return this.#next;
+    this.#next = this.#latest.then(() => this.#attempt());
+    // The callers get any error.
+    this.#latest = Promise.allSettled([this.#next]);
+    return this.#next;
+  }
+
+  /** Resolves to the store's revision after the upload; to undefined if there is no bucket, or it is not read. */
+  async #attempt(): Promise<number | undefined> {
+    this.#next = undefined;
+    const { backend, unflushed } = this.#client;
+    const upTo = unflushed.count;
+    const hasBucket = await backend.flush(this.#limits, this.#purpose === 'paced-upload');
+    if (!hasBucket || this.#purpose !== 'flush') return undefined;
+    const revision = await this.#revision();
+    unflushed.uploaded(upTo, revision);
+    return revision;
+  }
+
+  async #revision(): Promise<number> {
+    const request = rangeRequest(`${ownPrefix}flush`);
+    return (await this.#client.backend.call('range', request, this.#limits)).revision;
+  }
+
+  get #limits(): AttemptLimits {
+    return { signal: this.#client.closed, timeoutMs: attemptMsMax };
+  }
+}
+
+function writesLost(): QuorateError {
+  const text =
+    'the store was recovered after writes that had not been flushed, and may have lost them: read what is there, repeat what is missing, and flush again';
+  return new QuorateError('writes-lost', text);
+}

@@ -1,0 +1,115 @@
+/**
+ * Until release 0.7 is active, the send-or-start transaction acts as in 0.6, whose members must be able to
+ * replay it, so a run that ends or is replaced drops its events. The transaction therefore also writes each
+ * event to an ordinary key, which a worker deletes once a run has read the event and has ended well.
+ * Nothing delivers a leftover copy: a worker of 0.6, or a failed run, may have acted on its event.
+ * This file has the copies' format and their deletion; `event-copier.ts` writes them.
+ */
+import { assert } from '../../base/assert.ts';
+import { base64Of } from '../../base/base64.ts';
+import { parseJson, stringifyJson } from '../../base/json.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+import { write } from '../../primitives/keys.ts';
+import { eventCopyPrefix } from '../../primitives/record-keys.ts';
+import type { ItemEvent } from '../../primitives/workflow/events.ts';
+import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
+import { holdsEvent, type Step } from '../../primitives/workflow/step-record.ts';
+import { nameOfWire, strictText } from '../backends/key-layout.ts';
+import { idHash } from '../keys/derived-ids.ts';
+import { jsonBytes } from '../keys/formats.ts';
+import type { Core } from '../runtime/core.ts';
+
+export interface Copy {
+  /** With its tag. */
+  readonly event: ItemEvent;
+  /** The payload of the run that it would start, if there is room for it. */
+  readonly start: Uint8Array | undefined;
+  /** Among the events of its write. */
+  readonly position: number;
+  /** It is written before its event, which may never be sent. */
+  readonly unconfirmed?: true;
+}
+
+const deletedAtOnce = 100;
+const jsonWhitespace = ' \t\n\r';
+
+/**
+ * An event with a copy has whitespace after its JSON, which 0.6 stores with the wait and no handler sees.
+ * It is random if there is no idempotency key, so that equal events have a copy each.
+ */
+export function tagged({ client }: Core, event: ItemEvent): ItemEvent {
+  const length = event.idempotencyKey === undefined ? 24 : 0;
+  const tag = Array.from({ length }, () => jsonWhitespace[client.backend.random.below(4)]);
+  return { ...event, value: `${event.value}${tag.join('')} ` };
+}
+
+export const hasCopy = (wait: Step): boolean =>
+  holdsEvent(wait) && wait.kept === undefined && wait.result!.endsWith(' ');
+
+/** Without its key and field names. */
+export const sizeOf = ({ event, start }: Copy): number => event.value.length + (start?.length ?? 0);
+
+export const prefixOf = (queue: ByteString): ByteString => `${eventCopyPrefix}${queue}/`;
+
+export function copyKeyOf({ queue, id, name, idempotencyKey, value }: ItemEvent): ByteString {
+  const hash = idHash.sha256Hex?.(stringifyJson([id, name, idempotencyKey ?? null, value]));
+  assert(hash !== undefined, 'the entry point provides the hash');
+  return prefixOf(queue) + hash.slice(0, 32);
+}
+
+export function encodeCopy({ event, start, ...rest }: Copy): Uint8Array {
+  const { id, name, idempotencyKey: key, value } = event;
+  const idempotencyKey = key && nameOfWire(key);
+  const fields = { id: nameOfWire(id), name, idempotencyKey, event: parseJson(value), ...rest };
+  if (start === undefined) return jsonBytes(fields);
+  try {
+    return jsonBytes({ ...fields, start: strictText(start) });
+  } catch {
+    // The payload is not UTF-8.
+    return jsonBytes({ ...fields, startBase64: base64Of(start) });
+  }
+}
+
+/** Never rejects, because the write that makes these copies needless has succeeded or failed already. */
+export async function deleteCopies(core: Core, events: readonly ItemEvent[]): Promise<void> {
+  const keys = events.map(copyKeyOf);
+  try {
+    while (keys.length > 0)
+      await core.executor.run(write, { changes: { deletes: keys.splice(0, deletedAtOnce) } });
+  } catch (err) {
+    const { queue, id } = events[0]!;
+    core.logger.warn(
+      { queue: nameOfWire(queue), id: nameOfWire(id), err },
+      'could not delete the copies of events that were handled or never sent: do not send them again',
+    );
+  }
+}
+
+/**
+ * Runs the command that ends a run, and then deletes the copies of the events that the run has read.
+ * @param end resolves to false if the claim has ended
+ */
+export async function deletingCopies<Result>(
+  core: Core,
+  run: {
+    readonly queue: ByteString;
+    readonly id: ByteString;
+    readonly formerId?: ByteString | undefined;
+  },
+  isRead: (wait: Step) => boolean,
+  end: () => Promise<Result>,
+): Promise<Result> {
+  const { queue, id, formerId = id } = run;
+  const events: ItemEvent[] = [];
+  // The worker's own records do not show which events have gone back to the run since it read them.
+  for (let page: number | undefined = 0; page !== undefined;) {
+    const part: JournalPart = (await core.executor.run(readJournal, { queue, id, page })).value;
+    for (const { name, eventKey, result } of part.steps.filter(hasCopy).filter(isRead))
+      events.push({ queue, id: formerId, name, idempotencyKey: eventKey, value: result! });
+    page = part.next;
+  }
+  const ended = await end();
+  // As part of the ending, the deletions could exceed a limit or a permission, and so fail the run.
+  if (ended !== false) await deleteCopies(core, events);
+  return ended;
+}
