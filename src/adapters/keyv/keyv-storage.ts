@@ -1,0 +1,209 @@
+/** A Keyv adapter, for a cache shared by all instances of a service. */
+
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptions } from '../../base/known-options.ts';
+import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
+import type { Store } from '../../store/store.ts';
+import { callOptionsOf } from '../options.ts';
+import { TtlMap } from '../ttl-map.ts';
+import { CachedKeyv } from './cached-keyv.ts';
+
+/** Options of {@link KeyvStorage}. */
+export interface KeyvStorageOptions {
+  /**
+   * Keeps the entries in this shared cache, whatever its format. They then reach no disk or bucket, can be
+   * evicted, and cannot be iterated. Default: none, so they are keys of the store.
+   */
+  readonly cache?: SharedCache<unknown, never> | undefined;
+  /** The key prefix. Default `keyv/`. */
+  readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
+}
+
+/**
+ * Marks a key whose namespace prefix was added by the adapter, not Keyv, so iteration can strip it.
+ */
+const unprefixedMark = '\u001f';
+
+/** An entry for `setMany()`. */
+export interface KeyvEntry {
+  readonly key: string;
+  readonly value: unknown;
+  /** The TTL in milliseconds. Default: no expiry. */
+  readonly ttl?: number | undefined;
+}
+
+/**
+ * A storage adapter for Keyv 5 and later. Create one for each Keyv instance: with Keyv 5, `clear()`
+ * affects the namespace that was assigned last.
+ *
+ * @example
+ * ```ts
+ * import Keyv from 'keyv';
+ * import { KeyvStorage } from 'quorate/keyv';
+ * import { memoryStore } from 'quorate/store';
+ *
+ * const pages = new Keyv({ store: new KeyvStorage(memoryStore()), namespace: 'pages' });
+ * await pages.set('start', '<h1>Hello</h1>', 60_000);
+ * ```
+ */
+export class KeyvStorage {
+  /** Set by Keyv 5. Keyv 6 sets it only if the property exists, which it does with `cache`. */
+  declare namespace?: string | undefined;
+  /** Keyv 5 enables iteration only for adapters whose `opts` name a dialect that it knows. */
+  readonly opts = { dialect: 'etcd', url: '' };
+  readonly #values: TtlMap<unknown>;
+  readonly #cached: CachedKeyv | undefined;
+  #isAttached = false;
+  #wasAskedForCapabilities = false;
+
+  /** @param store the backing store; Keyv's `disconnect()` does not close it */
+  constructor(store: Store, options: KeyvStorageOptions = {}) {
+    checkOptions(options, { cache: true, prefix: true, timeoutMs: true }, store?.core?.isStrict);
+    const { cache, prefix = 'keyv/' } = options;
+    this.#values = new TtlMap(store, prefix, callOptionsOf(options));
+    if (cache === undefined) return;
+    this.#cached = new CachedKeyv(cache, prefix, callOptionsOf(options));
+    // Otherwise Keyv 6 would clear a namespace by iterating.
+    this.namespace = undefined;
+  }
+
+  /** @internal Only Keyv 6 reads it. */
+  get capabilities(): undefined {
+    this.#wasAskedForCapabilities = true;
+    return undefined;
+  }
+
+  /** Required by Keyv. No events are emitted: an error rejects the call that caused it. */
+  on(): this {
+    this.#isAttached = true;
+    return this;
+  }
+
+  /** Returns the value, or undefined if the key is missing or expired. */
+  async get<Value>(key: string): Promise<Value | undefined> {
+    if (this.#cached) return (await this.#cached.get(this.#cacheKeyOf(key))) as Value | undefined;
+    const [place, ...older] = this.#placesOf(key);
+    // For a namespace with a colon, first read the key that release 0.3 used. `set()` deletes it,
+    // so if it exists, an instance still on 0.3 wrote it later, during a rollout.
+    let value = this.namespace?.includes(':')
+      ? await this.#values.getUnowned(older.shift()!)
+      : undefined;
+    if (value === undefined) value = await this.#values.get(place);
+    for (const legacy of older)
+      if (value === undefined) value = await this.#values.getUnowned(legacy);
+    return value as Value | undefined;
+  }
+
+  /** The values in the order of the keys. */
+  async getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
+    return Promise.all(keys.map((key) => this.get<Value>(key)));
+  }
+
+  /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
+  async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
+    if (this.#cached)
+      return this.#cached.set(this.#cacheKeyOf(key), value, ttlMs || undefined, this.namespace);
+    const [place, ...older] = this.#placesOf(key);
+    await this.#values.put(place, value, ttlMs || undefined, this.namespace ?? '');
+    for (const legacy of older) await this.#values.deleteUnowned(legacy);
+    return true;
+  }
+
+  /** Writes several entries, not atomically. */
+  async setMany(entries: readonly KeyvEntry[]): Promise<boolean[]> {
+    return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+  }
+
+  /** Deletes a key. @returns whether it existed */
+  async delete(key: string): Promise<boolean> {
+    if (this.#cached) return this.#cached.delete(this.#cacheKeyOf(key));
+    const deletes = this.#placesOf(key).map((place, at) =>
+      at === 0 ? this.#values.delete(place) : this.#values.deleteUnowned(place),
+    );
+    return (await Promise.all(deletes)).includes(true);
+  }
+
+  /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
+  async deleteMany(keys: readonly string[]): Promise<boolean> {
+    const existed = await Promise.all(keys.map((key) => this.delete(key)));
+    // The result type is that of Keyv 5.
+    return (this.#isKeyv6 ? existed : existed.includes(true)) as boolean;
+  }
+
+  /** Whether the key exists and has not expired. */
+  async has(key: string): Promise<boolean> {
+    return (await this.get(key)) !== undefined;
+  }
+
+  /** Like `has()`, for several keys. */
+  async hasMany(keys: readonly string[]): Promise<boolean[]> {
+    return Promise.all(keys.map((key) => this.has(key)));
+  }
+
+  /** Deletes the namespace's entries, or all of the adapter's entries if no namespace is set. */
+  async clear(): Promise<void> {
+    const { namespace } = this;
+    if (this.#cached) return this.#cached.clear(namespace);
+    const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
+    await this.#values.clear(beginning);
+    if (legacy === beginning) return;
+    for await (const [key] of this.#values.unowned(legacy)) await this.#values.deleteUnowned(key);
+  }
+
+  /** Iterates over the entries of one namespace, or of all namespaces. With `cache`, it throws `invalid-config`. */
+  async *iterator(namespace?: string): AsyncGenerator<[key: string, value: unknown], void> {
+    if (this.#cached) {
+      const text = 'a shared cache cannot list its keys: omit the option `cache` to iterate';
+      throw new QuorateError('invalid-config', text);
+    }
+    const legacy = beginningOf(namespace);
+    // Keyv 6 adds the namespace to each key itself, so its keys are stored as they are.
+    const beginning = this.#isKeyv6 ? legacy : placeOf(namespace);
+    const keyOf = (rest: string): string =>
+      namespace !== undefined && rest.startsWith(unprefixedMark) ? rest.slice(1) : legacy + rest;
+    for await (const [key, value] of this.#values.entries(beginning)) {
+      const rest = key.slice(beginning.length);
+      if (legacy === beginning || (await this.#values.getUnowned(legacy + rest)) === undefined)
+        yield [keyOf(rest), value];
+    }
+    if (legacy === beginning) return;
+    for await (const [key, value] of this.#values.unowned(legacy))
+      yield [keyOf(key.slice(legacy.length)), value];
+  }
+
+  /** Keyv 5 and 6 both call `on()`, but without `cache` only 5 assigns a namespace. */
+  get #isKeyv6(): boolean {
+    if (this.#cached) return this.#wasAskedForCapabilities;
+    return this.#isAttached && !Object.hasOwn(this, 'namespace');
+  }
+
+  /** The same for Keyv 5 and 6, so that both see each other's deletes. */
+  #cacheKeyOf(key: string): string {
+    return this.#placesOf(this.#isKeyv6 ? beginningOf(this.namespace) + key : key)[0];
+  }
+
+  /**
+   * The store key for `key`, followed by those that earlier releases used. An old key may now
+   * belong to another namespace, so its entry counts only if it records no owner. With
+   * `useKeyPrefix: false` the adapter adds the namespace, which release 0.2 did not.
+   */
+  #placesOf(key: string): [place: string, ...older: string[]] {
+    if (this.namespace === undefined) return [key];
+    const legacy = beginningOf(this.namespace);
+    const rest = String(key).startsWith(legacy) ? key.slice(legacy.length) : unprefixedMark + key;
+    const place = placeOf(this.namespace) + rest;
+    return [place, ...new Set([legacy + rest, key].filter((older) => older !== place))];
+  }
+}
+
+/** How Keyv prefixes the keys of a namespace. */
+function beginningOf(namespace: string | undefined): string {
+  return namespace === undefined ? '' : `${namespace}:`;
+}
+
+/** Colons are replaced, or the namespace `a:b` would be part of the namespace `a`. */
+function placeOf(namespace: string | undefined): string {
+  return beginningOf(namespace?.replaceAll(':', unprefixedMark));
+}
