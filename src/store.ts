@@ -35,9 +35,9 @@ import {
   type OpenStoreOptions,
   openStoreOptionNames,
   type SharedStoreOptions,
-  storeOn,
   withClusterDefaults,
 } from './store/backends/embedded/open-options.ts';
+import { type StoreOptions, storeOptionNames } from './store/backends/store-options.ts';
 import {
   type ConnectMembersOptions,
   type ConnectStoreOptions,
@@ -52,7 +52,8 @@ import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import { runningWork } from './store/runtime/running-work.ts';
 import { runScopes } from './store/schedules/run-scopes.ts';
-import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
+import type { Store } from './store/store.ts';
+import { storeOn } from './store/store-on.ts';
 import type { StrictStore } from './store/strict-store.ts';
 import { callContexts } from './store/workflows/call-context.ts';
 
@@ -89,6 +90,7 @@ export type {
   SharedStoreOptions,
 } from './store/backends/embedded/open-options.ts';
 export type { Key } from './store/backends/key-layout.ts';
+export type { StoreOptions } from './store/backends/store-options.ts';
 export type {
   Channel,
   ChannelMessage,
@@ -106,7 +108,6 @@ export {
   type StepRun,
 } from './store/items/item-run.ts';
 export type {
-  ItemOptions,
   PushOptions,
   QueueOptions,
   RetryOptions,
@@ -121,6 +122,7 @@ export {
   json,
   text,
 } from './store/keys/formats.ts';
+export type { ItemOptions } from './store/keys/item-options.ts';
 export type {
   Change,
   EntriesOptions,
@@ -176,7 +178,7 @@ export type {
   SharedCacheOptions,
   SharedCacheSetOptions,
 } from './store/shared-cache/shared-cache.ts';
-export type { Store, StoreOptions } from './store/store.ts';
+export type { Store } from './store/store.ts';
 export type {
   ListSchedulesOptions,
   PutScheduleOptions,

@@ -3,14 +3,15 @@ import { readdirSync } from 'node:fs';
 
 /** These need sockets, disks or threads, so tests on virtual time cannot reach them. */
 const transports =
-  /^src\/(kv\/store\/store-router|store\/(connect|open|thread\/|adapters\/socket-io\/|etcd\/etcd-|backends\/(?!memory-|manual-)))/;
+  /^src\/(kv\/store\/store-router|adapters\/(socket-io|nestjs)\/|store\/(connect|store-on|backends\/(?!memory-|manual-|calls\/|key-layout)))/;
 
 const filesIn = (/** @type {string} */ folder) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .map((file) => `${folder}/${file.replaceAll('\\', '/')}`)
     .filter((file) => file.endsWith('.ts'))
     .sort();
-const storeSources = () => ['src/primitives', 'src/store', 'src/kv/store'].flatMap(filesIn);
+const storeSources = () =>
+  ['src/primitives', 'src/store', 'src/adapters', 'src/kv/store'].flatMap(filesIn);
 const clusterSources = () => ['src/cluster', 'src/member/archive'].flatMap(filesIn);
 const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
 

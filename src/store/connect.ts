@@ -10,7 +10,8 @@ import type { Credentials } from '../ports/streams.ts';
 import { EtcdBackend } from './backends/etcd/etcd-backend.ts';
 import type { EtcdPorts } from './backends/etcd/etcd-connections.ts';
 import { RemoteBackend } from './backends/remote-backend.ts';
-import { Store, type StoreOptions, storeOptionNames } from './store.ts';
+import { type StoreOptions, storeOptionNames } from './backends/store-options.ts';
+import { Store } from './store.ts';
 
 /** Options of `connectStore()` for an etcd v3 cluster. */
 export interface ConnectStoreOptions extends StoreOptions {

@@ -11,8 +11,9 @@ import type { Logger } from '../ports/logger.ts';
 import { ManualClock, type RealTime } from './backends/manual-clock.ts';
 import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
+import { type StoreOptions, storeOptionNames } from './backends/store-options.ts';
 import { drainMsOf } from './runtime/closing.ts';
-import { Store, type StoreOptions, storeOptionNames } from './store.ts';
+import { Store } from './store.ts';
 import { callContexts } from './workflows/call-context.ts';
 
 /** Options of `memoryStore()`. */

@@ -7,13 +7,14 @@
 import type { Registry } from 'prom-client';
 import { checkNumber, durationMsMax } from '../base/check-number.ts';
 import type { QuorateError } from '../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import { checkOptions, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
 import type { MachineDefinition } from '../machine/definition.ts';
 import type { CommandTable, StateShape } from '../machine/shape.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { keyBytes } from './backends/key-layout.ts';
+import type { StoreOptions } from './backends/store-options.ts';
 import { Channel } from './channels/channel.ts';
 import { CopyingExecutor } from './compat/copying-executor.ts';
 import { Counter } from './counters/counter.ts';
@@ -67,36 +68,6 @@ import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
 import { SharedCache, type SharedCacheOptions } from './shared-cache/shared-cache.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
-
-/** Options common to all backends. */
-export interface StoreOptions {
-  /** The timeout of calls that do not set their own. Default 10,000. */
-  readonly timeoutMs?: number;
-  /**
-   * How long an instance may be unresponsive before the cluster releases its locks. An instance
-   * that cannot reach the cluster treats its locks as lost slightly earlier. At least 1,000.
-   * Default 10,000.
-   */
-  readonly sessionTtlMs?: number;
-  /**
-   * How many bytes the pending calls may hold, counting about 1 KiB each plus their data. Further calls
-   * reject with `store-overloaded`, except those that finish work or release locks. May be Infinity.
-   * Default: 90% of the process's heap limit.
-   */
-  readonly pendingBytesMax?: number;
-  /**
-   * Throws `invalid-config` for an unknown or invalid option of any call, instead of ignoring it with a
-   * warning. The result type of `once()` then says what JSON returns. Default false.
-   */
-  readonly strict?: boolean;
-}
-
-export const storeOptionNames: NamesOf<StoreOptions> = {
-  timeoutMs: true,
-  sessionTtlMs: true,
-  pendingBytesMax: true,
-  strict: true,
-};
 
 const timeoutMsDefault = 10_000;
 const sessionTtlMsDefault = 10_000;

@@ -6,7 +6,7 @@ import type { MemberOptions } from '../../src/member/options.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import type { Ports } from '../../src/ports/ports.ts';
 import { World } from '../../src/sim/world.ts';
-import { openStoreOn } from '../../src/store/backends/embedded/open-backend.ts';
+import { openStoreOn } from '../store/support/open-store-on.ts';
 import { encodeWrite, Registers } from './registers.ts';
 
 const names = ['a', 'b', 'c'];

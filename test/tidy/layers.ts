@@ -49,7 +49,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   store: [...services, 'etcd', 'client', 'cluster'],
   operator: [...services, 'etcd', 'client', 'store'],
   service: [...cores, 'store', 'platform'],
-  nestjs: [...cores, 'store', 'service', 'platform'],
+  adapters: [...cores, 'primitives', 'machine', 'store', 'service', 'platform'],
   // The format of recordings, which replay code also reads in a browser.
   recording: ['base'],
   sim,
@@ -71,7 +71,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'operator',
     'gossip',
     'service',
-    'nestjs',
+    'adapters',
     'platform',
     'entry-points',
   ],

@@ -3,6 +3,7 @@
  * order. Requests are repeated only within their session, which outlasts a planned change of leader. If it
  * has ended, messages that may have arrived become gaps.
  */
+
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { ChurnMap } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -25,6 +26,7 @@ import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { callHub } from './hub-calls.ts';
 import type { Subscriber } from './subscriber.ts';
 
@@ -45,12 +47,7 @@ const lingerMs = 8;
 const lingering = { entriesMin: 2, entriesMax: 200, bytesMax: 64 * 1024 };
 /** After polls have failed for this long, a gap is more useful than the messages that wait. */
 const repollMsMax = 5_000;
-const links = new WeakMap<Core, Link>();
-
-export function linkOf(core: Core): Link {
-  if (!links.has(core)) links.set(core, new Link(core));
-  return links.get(core)!;
-}
+export const linkOf = perStore((core) => new Link(core));
 
 export class Link {
   readonly dropped = { publisher: 0, leader: 0, subscriber: 0 };

@@ -27,6 +27,7 @@ import { defaultRetention, type QueueSettings } from '../../primitives/queue/que
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { PushIds } from '../keys/derived-ids.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { type Retention, retentionOf } from '../runtime/retention.ts';
 
@@ -76,38 +77,6 @@ export interface QueueOptions {
   readonly keepFailed?: Retention;
   /** Enables `queue.schedules`, whose items this object's workers then push. Default false. */
   readonly schedules?: boolean;
-}
-
-/** Options of one item. */
-export interface ItemOptions {
-  /** How long to wait before the item may start. Default 0. */
-  readonly delayMs?: number;
-  /** When the item may start, by this process's clock. With `delayMs`, the later one counts. Default: now. */
-  readonly runAt?: Date | number;
-  /** Identifies the item for as long as the queue retains it. Default: a generated id. */
-  readonly id?: string;
-  /**
-   * What happens if the id is in use. `replace` replaces a waiting or finished item, and queues one
-   * successor behind a running one. `replace-finished` replaces only a finished one.
-   * `throw` rejects with `item-exists`. Default `ignore`.
-   */
-  readonly ifExists?: 'ignore' | 'replace' | 'replace-finished' | 'throw';
-  /** The kind of job, up to 256 characters, for the handler, logs and the console. Default: none. */
-  readonly name?: string;
-  /** This item's first backoff. Default: the worker's `retryMs`. */
-  readonly retryMs?: number;
-  /** Whether this item's backoff doubles. Default: the worker's `backoff`. */
-  readonly backoff?: 'fixed' | 'exponential';
-  /** With false, the item is deleted when it completes or is cancelled. Default: the queue's retention. */
-  readonly keepCompleted?: boolean;
-  /** With false, the item is deleted when it fails. Default: the queue's retention. */
-  readonly keepFailed?: boolean;
-  /** How often this item is started before it is dead-lettered. Default: the worker's `attempts`. */
-  readonly attempts?: number;
-  /** An integer; lower numbers start first. Default 0. */
-  readonly priority?: number;
-  /** Groups take turns, and `groupConcurrency` applies to each. Default: no group. */
-  readonly group?: string;
 }
 
 /** Options of `push()`. */

@@ -3,12 +3,13 @@
 import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
 import { getter } from '../../base/prototypes.ts';
 import type { Traits } from '../../primitives/queue/item-traits.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { activeTrace } from '../runtime/tracing.ts';
+import { itemIdsOf } from './item-ids.ts';
 import {
   backoffOf,
-  type ItemOptions,
   idText,
   ifExistsOf,
   itemNameOf,
@@ -32,7 +33,7 @@ export function describePush(
   options: ItemOptions,
   read: OptionReader,
 ): Omit<PreparedPush, 'body'> {
-  const { clock, itemIds } = core;
+  const { clock } = core;
   const leastMs = options.delayMs === undefined ? 0 : numberOf(options.delayMs);
   checkNumber('delayMs', leastMs, { max: durationMsMax });
   // Release 0.3 ignored `runAt`, `ifExists` and `attempts` in every kind of push.
@@ -47,7 +48,7 @@ export function describePush(
   const priority = read('priority', options.priority, priorityOf);
   const group = read('group', options.group, nameOf);
   const inOrder = !delayMs && !priority && group === undefined;
-  const id = chosenId === undefined ? itemIds.next(delayMs, inOrder) : idText(options.id!);
+  const id = chosenId === undefined ? itemIdsOf(core).next(delayMs, inOrder) : idText(options.id!);
   const push = {
     queue,
     id: chosenId ?? id,

@@ -2,10 +2,12 @@
  * Lets one store's transactions that conflicted on a key retry one after another. Retrying together,
  * only one of them would commit in each round. Turns only save work: a commit checks its reads anyway.
  */
+
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { after } from '../../ports/sleep.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 /** A slow callback, or one that awaits a transaction behind it, holds up the next one this long. */
 const turnMsMax = 1_000;
@@ -88,3 +90,5 @@ export class RetryTurns {
     return this.#lines.get(key)?.values().next().value;
   }
 }
+
+export const retryTurnsOf = perStore(({ clock }) => new RetryTurns(clock));

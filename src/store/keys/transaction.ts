@@ -16,6 +16,7 @@ import { fenceOf, type WriteOptions } from '../runtime/options.ts';
 import { decoded } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import type { Turn } from './retry-turns.ts';
+import { retryTurnsOf } from './retry-turns.ts';
 import { WriteBuffer, type Writes } from './write-buffer.ts';
 
 /** Reads and writes inside `transaction()`. */
@@ -120,7 +121,8 @@ export async function transact<Value, Given, Result>(
   const timeoutMs = givenMs ?? undefined;
   const holding = fenceOf(fence);
   const deadline = new Deadline(core.client, { signal, timeoutMs });
-  const { clock, client, retryTurns } = core;
+  const { clock, client } = core;
+  const retryTurns = retryTurnsOf(core);
   const startedMs = clock.monotonicMs();
   let defaultLeftMs = client.timeoutMs;
   const limits = (): Limits => ({

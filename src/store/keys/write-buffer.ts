@@ -14,12 +14,12 @@ import type { Push } from '../../primitives/queue/push.ts';
 import type { TopicMessage } from '../../primitives/topic.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { Key } from '../backends/key-layout.ts';
-import type { ItemOptions } from '../items/options.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
 import { DerivedIds, type Origin } from './derived-ids.ts';
 import { encodeValue, text } from './formats.ts';
+import type { ItemOptions } from './item-options.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
 

@@ -1,5 +1,7 @@
 /** What a store's limiters, caches and session copies hold in this process. Handles of one name share it. */
+
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 import type { CachedValues } from './cached-values.ts';
 import type { Feed } from './feed.ts';
 import { type LimiterStats, LimitWindow } from './limit-window.ts';
@@ -18,12 +20,7 @@ export interface LocalCopy {
 const sweepEveryMs = 10_000;
 /** Beyond this many names, idle limiters also leave the metrics. */
 const idleNamesMax = 1_000;
-const states = new WeakMap<Core, LocalState>();
-
-export function localStateOf(core: Core): LocalState {
-  if (!states.has(core)) states.set(core, new LocalState(core));
-  return states.get(core)!;
-}
+export const localStateOf = perStore((core) => new LocalState(core));
 
 export class LocalState {
   readonly limiters = new Map<string, LimiterStats>();

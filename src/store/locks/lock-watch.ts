@@ -2,6 +2,7 @@
  * Tells waiters when a lock is theirs. One watch per contended lock mirrors its queue, so a release
  * grants the lock to the next waiter without another request.
  */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
@@ -10,6 +11,7 @@ import { after } from '../../ports/sleep.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { ContenderQueue } from './contender-queue.ts';
 
 /**
@@ -199,3 +201,5 @@ class LockWatch {
     return true;
   }
 }
+
+export const lockWatchesOf = perStore(({ client }) => new LockWatches(client));

@@ -1,4 +1,5 @@
 /** Distributed locks and semaphores. Leader election, `once` and schedules build on them. */
+
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { checkInteger, checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -15,6 +16,7 @@ import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
 import type { Contender, Turn } from './lock-watch.ts';
+import { lockWatchesOf } from './lock-watch.ts';
 
 /** What a handler receives while it holds a lock. */
 export interface Held extends Fence {
@@ -148,7 +150,7 @@ export async function acquire(
           const signals = [deadline.signal, place.session.lost];
           if (place.granted) turn = 'granted';
           else {
-            const waiting = core.lockWatches.turnOf(place, leftMs, signals);
+            const waiting = lockWatchesOf(core).turnOf(place, leftMs, signals);
             turn = await (isDrained ? core.tasks.whileBlocked(waiting) : waiting);
           }
           // The application is closing what this handler would use.
@@ -187,7 +189,7 @@ async function join(core: Core, prefix: ByteString, permits: number): Promise<Pl
   try {
     const { value: granted, revision: token } = await core.executor.run(
       acquireLock,
-      [key, fromText(core.instance), session.id, core.lockWatches.has(prefix) ? 0 : permits],
+      [key, fromText(core.instance), session.id, lockWatchesOf(core).has(prefix) ? 0 : permits],
       { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY },
     );
     return { prefix, key, token, permits, session, number, granted };
@@ -259,7 +261,8 @@ class Hold implements HeldLock {
 }
 
 /** Deletes the key, retrying while the session lives. Returns whether something else had deleted it. */
-async function leave({ client, executor, lockWatches }: Core, place: Place): Promise<boolean> {
+async function leave(core: Core, place: Place): Promise<boolean> {
+  const { client, executor } = core;
   const { session, prefix, number, key, token } = place;
   let attempts = 0;
   const reply = await client.persist(
@@ -270,6 +273,6 @@ async function leave({ client, executor, lockWatches }: Core, place: Place): Pro
     },
   );
   if (reply !== undefined) session.numbers.release(prefix, number);
-  if (reply?.value === true) lockWatches.released(place);
+  if (reply?.value === true) lockWatchesOf(core).released(place);
   return reply?.value === false && attempts === 1;
 }

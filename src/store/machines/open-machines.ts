@@ -3,6 +3,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { isRejection } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { type KeyKeeper, runningWork } from '../runtime/running-work.ts';
 import type { ChangeListener } from './change-listener.ts';
 import { Committer } from './committer.ts';
@@ -84,12 +85,7 @@ export class OpenMachine implements KeyKeeper {
   }
 }
 
-const ofCores = new WeakMap<Core, OpenMachines>();
-
-export function openMachinesOf(core: Core): OpenMachines {
-  if (!ofCores.has(core)) ofCores.set(core, new OpenMachines(core));
-  return ofCores.get(core)!;
-}
+export const openMachinesOf = perStore((core) => new OpenMachines(core));
 
 export class OpenMachines {
   readonly byName = new Map<string, OpenMachine>();

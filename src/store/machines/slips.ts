@@ -2,14 +2,16 @@
  * Reports mistakes in the use of one handle. Released programs may rely on them being accepted, so only a
  * strict machine rejects them. A store logs each one once for a definition, however many machines use that.
  */
+
 import { warningsMax } from '../../base/warnings.ts';
 import type { DefinitionFacts } from '../../machine/shape.ts';
 import { describeError } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 /** Without `strict`, the first runs of each command are checked, and then a sample. */
 const sampling = { first: 64, oneIn: 64 };
-const logged = new WeakMap<Core, WeakMap<DefinitionFacts, Set<string>>>();
+const loggedBy = perStore(() => new WeakMap<DefinitionFacts, Set<string>>());
 
 export class Slips {
   readonly isStrict: boolean;
@@ -19,9 +21,9 @@ export class Slips {
   readonly #runs = new Map<string, number>();
 
   constructor(core: Core, machine: string, definition: DefinitionFacts & { isStrict: boolean }) {
-    const ofStore = logged.get(core) ?? new WeakMap();
+    const ofStore = loggedBy(core);
     this.#logged = ofStore.get(definition) ?? new Set();
-    logged.set(core, ofStore.set(definition, this.#logged));
+    ofStore.set(definition, this.#logged);
     this.isStrict = definition.isStrict;
     this.#core = core;
     this.#machine = machine;

@@ -3,7 +3,9 @@
  * thousands of queues, every other call would wait behind all of their claims. An item's records would
  * also leave the members' caches before it completes.
  */
+
 import { batchCallsMax } from '../../primitives/native/protocol.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 /** These claims and their completions fill one batch. */
 export const pendingClaimsMax = batchCallsMax / 2;
@@ -40,3 +42,5 @@ export class ClaimSlots {
     else waiter.proceed();
   }
 }
+
+export const claimSlotsOf = perStore(() => new ClaimSlots());

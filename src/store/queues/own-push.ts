@@ -1,7 +1,7 @@
 /** Detects a handler that pushes its successor under its own id, which by default does nothing. */
 import { warnOnce } from '../../base/warnings.ts';
-import type { ItemOptions } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import { isCalledBy } from '../runtime/async-stack.ts';
 import { callContexts } from '../workflows/call-context.ts';
 

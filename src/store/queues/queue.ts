@@ -22,7 +22,6 @@ import { escaped, wireName } from '../backends/key-layout.ts';
 import type { ItemRun, Jsonified, RunDetails } from '../items/item-run.ts';
 import {
   durationOf,
-  type ItemOptions,
   idText,
   itemOptionNames,
   keyChoiceOf,
@@ -46,6 +45,7 @@ import {
   formatOf,
   type Json,
 } from '../keys/formats.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import {
   type EncodedWrites,
   type EventOptions,

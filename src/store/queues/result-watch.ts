@@ -1,4 +1,5 @@
 /** Waits for the outcomes of items. All `result()` calls of a store on one queue share one long poll. */
+
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
@@ -8,8 +9,8 @@ import { Deadline } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { decodeDetails, reviveError } from './error-details.ts';
 import { resultNotKept } from './handling.ts';
 import { TicketReturns, takeTickets } from './result-tickets.ts';
@@ -33,7 +34,7 @@ const idsPerQuery = 250;
  */
 const restFactor = 4;
 const restMsMax = 1_000;
-const watches = new WeakMap<Core, Map<ByteString, ResultWatch>>();
+const watchesOf = perStore(() => new Map<ByteString, ResultWatch>());
 
 /** @throws QuorateError `item-failed`, `item-cancelled`, `item-not-found`, `answer-not-kept`, `timeout` */
 export async function resultOf(
@@ -45,9 +46,9 @@ export async function resultOf(
   const wireId = wireName(id);
   const subject = `item "${id}" of queue "${name}"`;
   const deadline = new Deadline(core.client, options);
-  const ofStore = watches.get(core) ?? new Map<ByteString, ResultWatch>();
+  const ofStore = watchesOf(core);
   const watch = ofStore.get(queue) ?? new ResultWatch(context);
-  watches.set(core, ofStore.set(queue, watch));
+  ofStore.set(queue, watch);
   let waiter!: Waiter;
   const outcome = new Promise<Outcome>((resolve, reject) => {
     waiter = { id: wireId, resolve, reject };

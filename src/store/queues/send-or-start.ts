@@ -1,10 +1,11 @@
 /** Turns a call of `workflow.sendOrStart()` into one command, which has both the event and the push. */
 import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
 import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or-start.ts';
-import { type ItemOptions, itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
+import { itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeForCall, type Format } from '../keys/formats.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import { fenceOf, writeOptionNames } from '../runtime/options.ts';
 import { describeEvent } from './describe-event.ts';
 import type { StoredSettings } from './stored-settings.ts';

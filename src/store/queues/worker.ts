@@ -16,6 +16,7 @@ import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
+import { claimSlotsOf } from './claim-slots.ts';
 import type { LiveConcurrency } from './concurrency.ts';
 import { FreedIds } from './freed-ids.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
@@ -183,17 +184,18 @@ export class Worker implements AttemptOwner {
       core.sessions.live ??
       (await core.client.retry({ signal: this.#quit }, () => core.sessions.current()));
     if (this.#mayLackFeatures()) await this.#checkFeatures();
-    const queued = core.claimSlots.acquire();
+    const queued = claimSlotsOf(core).acquire();
     if (queued !== undefined) await queued;
     const isStale = queued !== undefined && !session.alive;
-    if (isStale || this.#quit.aborted || this.#freeSlots() <= 0) return core.claimSlots.release();
+    if (isStale || this.#quit.aborted || this.#freeSlots() <= 0)
+      return claimSlotsOf(core).release();
     const offered = this.#offer();
     if (offered === isolations.process) core.quarantine.taken = true;
     let reply: Reply<Claimed>;
     try {
       reply = this.#start(session, await this.#claim(session, offered));
     } finally {
-      core.claimSlots.release();
+      claimSlotsOf(core).release();
       if (offered === isolations.process && this.#isolation < isolations.process)
         core.quarantine.taken = false;
     }

@@ -5,13 +5,13 @@ import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import type { ItemRun, Jsonified, RunDetails, StepRun } from '../items/item-run.ts';
 import {
-  type ItemOptions,
   numberOf,
   type QueueOptions,
   queueOptionNames,
   type SendOptions,
 } from '../items/options.ts';
 import type { FormatLike, Json } from '../keys/formats.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';

@@ -6,11 +6,6 @@ import { Lane } from '../../ports/scheduler.ts';
 import { openSession } from '../../primitives/lock.ts';
 import type { Backend } from '../backends/backend.ts';
 import { RetryingClient } from '../backends/calls/retrying-client.ts';
-import { RetryTurns } from '../keys/retry-turns.ts';
-import { LockWatches } from '../locks/lock-watch.ts';
-import { ClaimSlots } from '../queues/claim-slots.ts';
-import { ItemIds } from '../queues/item-ids.ts';
-import { TopicPacing } from '../topics/pacing.ts';
 import { ClaimFlushes } from './claim-flushes.ts';
 import { CommandGuard } from './command-guard.ts';
 import { Executor } from './executor.ts';
@@ -41,18 +36,13 @@ export class Core {
   readonly sessions: SessionKeeper;
   readonly pendingBytes: PendingBytes;
   readonly guard = new CommandGuard();
-  readonly topicPacing: TopicPacing;
   /** For watches. Separate, so that their large values hold up no subscriber. */
   readonly keyDeliveries: Lane;
   /** Separate, because a watch would get one change for each value that is slow to decode. */
   readonly keyListings: Lane;
   readonly executor: Executor;
   readonly tasks: TaskTracker;
-  readonly lockWatches: LockWatches;
-  readonly itemIds: ItemIds;
-  readonly retryTurns: RetryTurns;
   readonly claimFlushes: ClaimFlushes;
-  readonly claimSlots = new ClaimSlots();
   /**
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
    */
@@ -92,18 +82,13 @@ export class Core {
       await this.executor.run(openSession, { lease, ttlSeconds });
     });
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
-    this.topicPacing = new TopicPacing(backend.clock);
     this.keyDeliveries = new Lane(backend.clock);
     this.keyListings = new Lane(backend.clock);
     this.executor = executorOf(this);
     this.claimFlushes = new ClaimFlushes(this.client, this.executor.cluster);
     this.tasks = new TaskTracker(this.client);
-    this.tasks.ending.subscribe(() => this.topicPacing.flush());
     this.tasks.ending.subscribe(() => this.keyDeliveries.flush());
     this.tasks.ending.subscribe(() => this.keyListings.flush());
-    this.lockWatches = new LockWatches(this.client);
-    this.itemIds = new ItemIds(backend);
-    this.retryTurns = new RetryTurns(backend.clock);
   }
 
   /** The name of this application instance, by which the others know it. */

@@ -1,13 +1,16 @@
 /** Tells a job's leader about "run now" requests. A request is a key, so it survives a failover. */
+
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { keyText, namedKey, ownPrefix } from '../backends/key-layout.ts';
 import { changesOf } from '../keys/changes.ts';
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 const prefix = `${ownPrefix}schedule-request/`;
 /** All jobs of a store share one watch, because each watch occupies a call slot of a remote client. */
-const watches = new WeakMap<Core, RequestWatch>();
+/** A store's jobs share one watch, for as long as it has any. */
+const sharedBy = perStore((): { watch?: RequestWatch } => ({}));
 
 export class RunRequests {
   readonly #core: Core;
@@ -18,8 +21,9 @@ export class RunRequests {
   constructor(core: Core, job: string) {
     this.#core = core;
     this.#key = namedKey('schedule-request', job);
-    this.#watch = watches.get(core) ?? new RequestWatch(core);
-    watches.set(core, this.#watch);
+    const shared = sharedBy(core);
+    shared.watch ??= new RequestWatch(core);
+    this.#watch = shared.watch;
     this.#watch.listeners.add(this.#update);
     this.#update();
   }
@@ -39,7 +43,7 @@ export class RunRequests {
     this.#watch.listeners.delete(this.#update);
     if (this.#watch.listeners.size > 0) return;
     this.#watch.stop.abort();
-    watches.delete(this.#core);
+    delete sharedBy(this.#core).watch;
   }
 
   readonly #update = (): void => {

@@ -10,6 +10,7 @@ import { namedKey } from '../backends/key-layout.ts';
 import { lenientReader, numberOf, pushIdsOf, strictly } from '../items/options.ts';
 import { campaign } from '../locks/lead.ts';
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { JobRunner } from './job-runner.ts';
 import {
@@ -22,7 +23,7 @@ import { runScopes } from './run-scopes.ts';
 import { Timetable } from './timetable.ts';
 
 /** How many schedules of each name are active on a store. */
-const activeNames = new WeakMap<Core, Map<string, number>>();
+const activeNamesOf = perStore(() => new Map<string, number>());
 
 function timeoutOf(name: string, given: number): number {
   const timeoutMs = numberOf(given);
@@ -114,8 +115,7 @@ export class Schedule {
 
   #register(): void {
     const { name } = this;
-    const counts = activeNames.get(this.#core) ?? new Map<string, number>();
-    activeNames.set(this.#core, counts);
+    const counts = activeNamesOf(this.#core);
     if (counts.has(name)) {
       this.#core.logger.warn(
         { job: name },

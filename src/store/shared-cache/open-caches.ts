@@ -1,25 +1,25 @@
 /** The shared caches that a store has open, and their metrics. */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Registry } from '../../member/monitoring/prometheus.ts';
 import { addLocalMetric } from '../local/local-metric.ts';
 import { bytesMaxDefault } from '../local/options.ts';
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { type CacheSettings, CacheState } from './cache-state.ts';
 import { CallWindow } from './call-window.ts';
-import type { Windows } from './counters.ts';
 
 type Given = { readonly [Name in keyof CacheSettings]: number | undefined };
 
 const waitMsDefault = 250;
-const byCore = new WeakMap<Core, { caches: Map<string, CacheState>; windows: Windows }>();
+const openOf = perStore((core) => ({
+  caches: new Map<string, CacheState>(),
+  windows: { reads: new CallWindow(core), writes: new CallWindow(core) },
+}));
 
 /** @throws QuorateError `invalid-config` if the cache is open with other settings */
 export function openCache(core: Core, name: string, given: Given): CacheState {
-  const open = byCore.get(core) ?? {
-    caches: new Map<string, CacheState>(),
-    windows: { reads: new CallWindow(core), writes: new CallWindow(core) },
-  };
-  byCore.set(core, open);
+  const open = openOf(core);
   const { bytesMax = bytesMaxDefault, waitMs = waitMsDefault, counters } = given;
   const cache =
     open.caches.get(name) ??
@@ -34,7 +34,7 @@ export function openCache(core: Core, name: string, given: Given): CacheState {
 export function addSharedCacheMetrics(core: Core, registry: Registry): void {
   const add = (name: string, help: string, read: (cache: CacheState) => number): void =>
     addLocalMetric(registry, { name: `shared_cache_${name}`, help, labelNames: ['name'] }, () =>
-      Array.from(byCore.get(core)?.caches.values() ?? [], (cache) => [[cache.name], read(cache)]),
+      Array.from(openOf(core).caches.values(), (cache) => [[cache.name], read(cache)]),
     );
   add('hits_total', 'Gets that returned a value.', ({ hits }) => hits);
   add('misses_total', 'Gets that returned nothing, also after a failure.', ({ misses }) => misses);

@@ -7,7 +7,6 @@ import { nameOfWire } from '../backends/key-layout.ts';
 import {
   backoffOf,
   flagOf,
-  type ItemOptions,
   itemNameOf,
   keepOf,
   limitOf,
@@ -18,6 +17,7 @@ import {
   strictly,
   timeOf,
 } from '../items/options.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import { type CallOptions, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { type Settings, type Timing, timesOf } from './record.ts';
 

@@ -4,7 +4,7 @@
  * The stored layout must stay compatible.
  */
 import { stringifyJson } from '../../base/json.ts';
-import type { ItemOptions } from '../items/options.ts';
+import type { ItemOptions } from '../keys/item-options.ts';
 import { lateMsMax } from '../schedules/due-times.ts';
 import { type Timetable, timetableOf } from '../schedules/timetable.ts';
 

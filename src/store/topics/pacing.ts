@@ -1,7 +1,9 @@
 /** Decides when a subscriber may decode its next message, so that no turn decodes much. */
+
 import type { Clock } from '../../ports/clock.ts';
 import { Lane } from '../../ports/scheduler.ts';
 import { deliveriesPerTurnMax, deliveryUs } from '../runtime/delivery-budget.ts';
+import { perStore } from '../runtime/per-store.ts';
 import { HeldPages, type ReadAhead } from './read-ahead.ts';
 
 /** A few milliseconds of parsing dense JSON. The last message of a turn may exceed this. */
@@ -49,3 +51,9 @@ export class TopicPacing {
     this.#bytes.flush();
   }
 }
+
+export const pacingOf = perStore(({ clock, tasks }) => {
+  const pacing = new TopicPacing(clock);
+  tasks.ending.subscribe(() => pacing.flush());
+  return pacing;
+});

@@ -1,9 +1,11 @@
 /** A subscriber's position in a topic, and the long polls that advance it. */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { followTopic, lastOffset, readTopic, type TopicPage } from '../../primitives/topic.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 type Page = Reply<TopicPage | null>;
 
@@ -15,7 +17,7 @@ interface Poll {
   readers: number;
 }
 
-const polls = new WeakMap<Core, Map<string, Poll>>();
+const pollsOf = perStore(() => new Map<string, Poll>());
 /** Keeps a subscriber from spinning on a deposed leader. */
 const staleRetryMs = 100;
 
@@ -97,8 +99,7 @@ export class TopicReader {
 
   /** Subscribers of one store that are at the same position share one long poll. */
   #poll(): Promise<Page | undefined> {
-    const running = polls.get(this.#core) ?? new Map<string, Poll>();
-    polls.set(this.#core, running);
+    const running = pollsOf(this.#core);
     const seenMs = this.#seenMs;
     let key = `${this.#topic}/${this.offset}/${this.#mark}`;
     // Without a message fingerprint (`mark`), do not share a poll with a later `seenMs`: it would

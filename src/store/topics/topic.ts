@@ -20,6 +20,7 @@ import type { PreparedMessage } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { type Retention, retentionOf } from '../runtime/retention.ts';
+import { pacingOf } from './pacing.ts';
 import { type Page, ReadAhead } from './read-ahead.ts';
 import { hasTopicRemoval, TopicReader } from './topic-reader.ts';
 
@@ -190,7 +191,8 @@ export class Topic<Value, Given = Value> {
     stop: CancelController,
     isPaced: boolean,
   ): AsyncGenerator<Message<Value>, void> {
-    const { topicPacing: pacing, tasks } = this.#core;
+    const { tasks } = this.#core;
+    const pacing = pacingOf(this.#core);
     // Closing the store still delivers what only waited for its turn.
     const isOver = (): boolean =>
       stop.aborted && !(pacing.isFlushing && stop.reason === tasks.ending.reason);

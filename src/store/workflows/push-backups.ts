@@ -3,14 +3,15 @@
  * store gives it another incarnation. So a push must be in the bucket before anything that derives from its
  * incarnation takes effect: a child, a pushed item, the next history, or a step key with a generation.
  */
+
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { itemOutcomes } from '../../primitives/queue/inspect.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
 import { isDerived } from '../keys/derived-ids.ts';
-import type { Core } from '../runtime/core.ts';
 import { Flushes } from '../runtime/flush.ts';
+import { perStore } from '../runtime/per-store.ts';
 import type { StepHost } from './step-host.ts';
 
 type Host = Pick<StepHost, 'context' | 'id' | 'claim' | 'details' | 'session' | 'renewed'>;
@@ -27,7 +28,10 @@ const firstRenewalMs = 500;
 /** The pauses before each look for a caller of `result()`, whose call can arrive just after the claim. */
 const awaitedChecksMs = [0, 10, 100];
 
-const flushes = new WeakMap<Core, { readonly paced: Flushes; readonly prompt: Flushes }>();
+const flushesOf = perStore(({ client }) => ({
+  paced: new Flushes(client, 'paced-upload'),
+  prompt: new Flushes(client, 'upload'),
+}));
 /** These two belong to a session, because a recovery ends those. */
 const backedUpUntilMs = new WeakMap<Host['session'], number>();
 const latestUploads = new WeakMap<Host['session'], Upload>();
@@ -120,15 +124,6 @@ async function isAwaited({ context: { core, queue, name }, claim, id }: Host): P
     core.logger.debug({ queue: name, id, err }, 'could not check whether a result is awaited');
     return false;
   }
-}
-
-function flushesOf(core: Core) {
-  const known = flushes.get(core) ?? {
-    paced: new Flushes(core.client, 'paced-upload'),
-    prompt: new Flushes(core.client, 'upload'),
-  };
-  flushes.set(core, known);
-  return known;
 }
 
 async function keepClaim(host: Host, ended: CancelController): Promise<void> {

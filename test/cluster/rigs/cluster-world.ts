@@ -21,11 +21,9 @@ import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { World } from '../../../src/sim/world.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
 import { openBackend } from '../../../src/store/backends/embedded/open-backend.ts';
-import {
-  type OpenStoreOptions,
-  storeOn,
-} from '../../../src/store/backends/embedded/open-options.ts';
+import type { OpenStoreOptions } from '../../../src/store/backends/embedded/open-options.ts';
 import type { Store } from '../../../src/store/store.ts';
+import { storeOn } from '../../../src/store/store-on.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
 
 export const secret = 'shared';

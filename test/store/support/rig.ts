@@ -11,7 +11,7 @@ import {
 } from '../../../src/primitives/native/protocol.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import type { Backend, BackendCall, CallHandlers } from '../../../src/store/backends/backend.ts';
-import type { StoreOptions } from '../../../src/store/store.ts';
+import type { StoreOptions } from '../../../src/store/backends/store-options.ts';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { type modes, VirtualCluster } from './virtual-cluster.ts';
 

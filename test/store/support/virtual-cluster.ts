@@ -5,7 +5,8 @@ import type { Backend } from '../../../src/store/backends/backend.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
-import { Store, type StoreOptions } from '../../../src/store/store.ts';
+import type { StoreOptions } from '../../../src/store/backends/store-options.ts';
+import { Store } from '../../../src/store/store.ts';
 
 export const modes = ['native', 'optimistic'] as const;
 

@@ -1,4 +1,4 @@
-/** Opens an embedded store, whose process is a cluster member. */
+/** Opens the backend of an embedded store, whose process is a cluster member. */
 
 import { checkNumber } from '../../../base/check-number.ts';
 import { QuorateError } from '../../../base/errors.ts';
@@ -17,7 +17,6 @@ import type { Ports } from '../../../ports/ports.ts';
 import { sleep } from '../../../ports/sleep.ts';
 import { embeddedRequestBytesMax } from '../../../primitives/native/protocol.ts';
 import { withDiskBudget } from '../../../storage/budgeted-ports.ts';
-import type { Store } from '../../store.ts';
 import type { Backend } from '../backend.ts';
 import { hasCode } from '../calls/failures.ts';
 import { KvBackend } from '../kv-backend.ts';
@@ -26,7 +25,7 @@ import { serveStoreCalls } from '../store-calls.ts';
 import { connectSuccessors } from '../successors.ts';
 import { withCertificate } from '../with-certificate.ts';
 import { openClusteredBackend } from './clustered.ts';
-import { type OpenStoreOptions, storeOn } from './open-options.ts';
+import type { OpenStoreOptions } from './open-options.ts';
 
 const directoryPollMs = 50;
 /** An empty store needs more. This rejects a number of MiB or GiB. */
@@ -38,16 +37,7 @@ const openingMsMax = 2 ** 31 - 1;
 const electionTicks = 20;
 const tickMsDefault = 50;
 
-/** @throws QuorateError as documented for `openStore` */
-export async function openStoreOn(
-  ports: Ports,
-  options: OpenStoreOptions,
-  tuning: Tuning = {},
-): Promise<Store> {
-  return storeOn(await openBackend(ports, options, tuning), options);
-}
-
-/** Opens the member on the current thread. */
+/** Opens the member on the current thread. @throws QuorateError as documented for `openStore` */
 export async function openBackend(
   given: Ports,
   options: OpenStoreOptions,

@@ -9,9 +9,7 @@ import { warnOnce } from '../../../base/warnings.ts';
 import { hasCluster } from '../../../cluster/has-cluster.ts';
 import type { ClusterOptions } from '../../../cluster/options.ts';
 import { type MemberOptions, memberOptionNames } from '../../../member/options.ts';
-import { markCaughtUp } from '../../runtime/health.ts';
-import { Store, type StoreOptions, storeOptionNames } from '../../store.ts';
-import type { Backend } from '../backend.ts';
+import { type StoreOptions, storeOptionNames } from '../store-options.ts';
 
 /** Options of `openStore()`. */
 export interface OpenStoreOptions extends MemberOptions, StoreOptions {
@@ -98,16 +96,3 @@ export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   directoryWaitMs: 'number',
   share: true,
 };
-
-/** Closes the backend if the store rejects its options. */
-export async function storeOn(backend: Backend, options: OpenStoreOptions): Promise<Store> {
-  try {
-    // The process that runs a member goes by its name, so that items, locks and the overview agree.
-    const instance = (): string => backend.memberName ?? options.name;
-    markCaughtUp(backend);
-    return new Store(backend, { ...options, instance });
-  } catch (error) {
-    await backend.close();
-    throw error;
-  }
-}

@@ -6,12 +6,11 @@ import { type Logger, silentLogger } from '../../../../src/ports/logger.ts';
 import { World } from '../../../../src/sim/world.ts';
 import type { Served } from '../../../../src/store/backends/backend.ts';
 import { openBackend } from '../../../../src/store/backends/embedded/open-backend.ts';
-import {
-  type OpenStoreOptions,
-  storeOn,
-} from '../../../../src/store/backends/embedded/open-options.ts';
+import type { OpenStoreOptions } from '../../../../src/store/backends/embedded/open-options.ts';
+import type { StoreOptions } from '../../../../src/store/backends/store-options.ts';
 import { connectMembersOn } from '../../../../src/store/connect.ts';
-import type { Store, StoreOptions } from '../../../../src/store/store.ts';
+import type { Store } from '../../../../src/store/store.ts';
+import { storeOn } from '../../../../src/store/store-on.ts';
 
 export interface Instance extends Served {
   readonly store: Store;

@@ -1,7 +1,9 @@
 /** Generates item ids. They sort by due time and then by push order, which is the start order on etcd. */
+
 import { packItems } from '../../primitives/queue/item-pack.ts';
 import { placeAt } from '../../primitives/queue/key-layout.ts';
 import type { Backend } from '../backends/backend.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 export class ItemIds {
   readonly #backend: Backend;
@@ -45,3 +47,5 @@ export class ItemIds {
     return placeAt(this.#lastMs + delayMs, count.length.toString(36) + count + this.#suffix);
   }
 }
+
+export const itemIdsOf = perStore(({ client }) => new ItemIds(client.backend));

@@ -1,0 +1,33 @@
+/** The options of a pushed item. A transaction's writes can push too, so they are below the queues. */
+
+/** Options of one item. */
+export interface ItemOptions {
+  /** How long to wait before the item may start. Default 0. */
+  readonly delayMs?: number;
+  /** When the item may start, by this process's clock. With `delayMs`, the later one counts. Default: now. */
+  readonly runAt?: Date | number;
+  /** Identifies the item for as long as the queue retains it. Default: a generated id. */
+  readonly id?: string;
+  /**
+   * What happens if the id is in use. `replace` replaces a waiting or finished item, and queues one
+   * successor behind a running one. `replace-finished` replaces only a finished one.
+   * `throw` rejects with `item-exists`. Default `ignore`.
+   */
+  readonly ifExists?: 'ignore' | 'replace' | 'replace-finished' | 'throw';
+  /** The kind of job, up to 256 characters, for the handler, logs and the console. Default: none. */
+  readonly name?: string;
+  /** This item's first backoff. Default: the worker's `retryMs`. */
+  readonly retryMs?: number;
+  /** Whether this item's backoff doubles. Default: the worker's `backoff`. */
+  readonly backoff?: 'fixed' | 'exponential';
+  /** With false, the item is deleted when it completes or is cancelled. Default: the queue's retention. */
+  readonly keepCompleted?: boolean;
+  /** With false, the item is deleted when it fails. Default: the queue's retention. */
+  readonly keepFailed?: boolean;
+  /** How often this item is started before it is dead-lettered. Default: the worker's `attempts`. */
+  readonly attempts?: number;
+  /** An integer; lower numbers start first. Default 0. */
+  readonly priority?: number;
+  /** Groups take turns, and `groupConcurrency` applies to each. Default: no group. */
+  readonly group?: string;
+}
