@@ -1,7 +1,9 @@
 /** Validates numeric options early. An invalid one could otherwise surface as a call that hangs. */
 
-import { durationMsMax } from '../primitives/shape.ts';
 import { wrongValue } from './known-options.ts';
+
+/** The longest duration: 100 years. It stands for Infinity, which JSON lacks. */
+export const durationMsMax = 100 * 365 * 86_400_000;
 
 /**
  * Accepts undefined, for which the caller uses a default.
@@ -50,8 +52,6 @@ export const wireCount = (count: number): number =>
 export function wholeSeconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.max(1, Math.ceil(ms / 1000)) * 1000;
 }
-
-export { durationMsMax };
 
 /** Undoes {@link wireCount}. */
 export function countOfWire(count: number): number {

@@ -2,6 +2,7 @@
  * The store operation behind the rate-limit adapters: a hit count that expires. Their libraries
  * decide what is allowed, and can prolong the window of a client that exceeds its limit.
  */
+import { durationMsMax } from '../base/check-number.ts';
 import { openWindows, saveWindows } from './limit.ts';
 import { limitPrefix } from './record-keys.ts';
 import * as is from './shape.ts';
@@ -60,7 +61,7 @@ function countAfter(before: HitCount | null, { action, hits, windowMs, penalty }
   const { points, blockMs, on } = penalty;
   if (on === 'first' && earlier > points) return [total, leftMs];
   const doublings = on === 'doubling' ? Math.min(Math.ceil(total - points) - 1, 53) : 0;
-  return [total, Math.min(blockMs * 2 ** doublings, is.durationMsMax)];
+  return [total, Math.min(blockMs * 2 ** doublings, durationMsMax)];
 }
 
 /** Clamps a count to a finite number, because JSON has no Infinity. */

@@ -5,6 +5,7 @@
  * each other. In a native store, the key of an uncontended holder is written only when it is
  * needed: see `native/fast-locks.ts`.
  */
+import { durationMsMax } from '../base/check-number.ts';
 import { endOf, toBytes } from './byte-string.ts';
 import { rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
@@ -53,7 +54,7 @@ export const releaseLock = rule({
 export const openSession = rule({
   name: 'session',
   since: 'always',
-  args: is.object({ lease: is.lease, ttlSeconds: is.between(2, is.durationMsMax / 1000) }),
+  args: is.object({ lease: is.lease, ttlSeconds: is.between(2, durationMsMax / 1000) }),
   isEssential: () => true,
   run(view, { lease, ttlSeconds }): null {
     native(view, 'a new session in a full store').grantLease(lease, ttlSeconds);

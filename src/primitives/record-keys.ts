@@ -7,7 +7,7 @@ export const limitPrefix = 'quorate/limit/';
 export const queuePrefix = 'quorate/queue/';
 /** Unlike the prefixes above, locks stay ordinary keys, except in `native/fast-locks.ts`. */
 export const lockPrefix = 'quorate/lock/';
-/** Ordinary keys too: see `store/compat/event-copies.ts`. */
+/** Ordinary keys too: see `store/workflows/event-copies.ts`. */
 export const eventCopyPrefix = 'quorate/unhandled/';
 
 /** Ordinary keys too: a cache's latest invalidation. */

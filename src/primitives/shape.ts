@@ -2,6 +2,7 @@
  * Checks for the arguments of commands. They run while the log is applied, so what they accept is
  * part of the log format and must not depend on the version of a validation library.
  */
+import { durationMsMax } from '../base/check-number.ts';
 import { isolateShallow } from '../base/prototypes.ts';
 
 /**
@@ -18,9 +19,6 @@ type OptionalNames<Of extends Fields> = {
 type ObjectOf<Of extends Fields> = {
   readonly [Name in Exclude<keyof Of, OptionalNames<Of>>]: Infer<Of[Name]>;
 } & { readonly [Name in OptionalNames<Of>]?: Infer<Of[Name]> };
-
-/** The longest duration: 100 years. It stands for Infinity, which JSON lacks. */
-export const durationMsMax = 100 * 365 * 86_400_000;
 
 export const text = (value: unknown): value is string => typeof value === 'string';
 export const flag = (value: unknown): value is boolean => typeof value === 'boolean';

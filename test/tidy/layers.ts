@@ -49,7 +49,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   store: [...services, 'etcd', 'client', 'cluster'],
   operator: [...services, 'etcd', 'client', 'store'],
   service: [...cores, 'store', 'platform'],
-  adapters: [...cores, 'primitives', 'machine', 'store', 'service', 'platform'],
+  adapters: [...cores, 'mvcc', 'primitives', 'machine', 'store', 'service', 'platform'],
   // The format of recordings, which replay code also reads in a browser.
   recording: ['base'],
   sim,

@@ -1,4 +1,6 @@
 /** Converts counters, rate limits and queues from keys to records, a bounded part per log entry. */
+
+import { durationMsMax } from '../../base/check-number.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, endOf } from '../byte-string.ts';
@@ -9,7 +11,7 @@ import { noteCrash } from '../queue/lifecycle.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import { counterPrefix, limitPrefix, queuePrefix, recordPrefixes } from '../record-keys.ts';
 import { decodeRecord } from '../records/record-codec.ts';
-import { durationMsMax, name as isName } from '../shape.ts';
+import { name as isName } from '../shape.ts';
 import type { NativeView } from '../view.ts';
 
 const keysAtOnce = 1_000;

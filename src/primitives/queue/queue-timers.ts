@@ -1,7 +1,8 @@
 /** The timer of an item, and that of its queue. */
+
+import { durationMsMax } from '../../base/check-number.ts';
 import { sortable } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
-import { durationMsMax } from '../shape.ts';
 import type { Items } from '../workflow/journal.ts';
 import type { QueueState, RecordItem } from './queue-state.ts';
 

@@ -1,6 +1,7 @@
 /** The edges of hit counts, and of the rules that match a rate-limit call to the windows of its key. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { durationMsMax } from '../../../src/base/check-number.ts';
 import { countHits, type Hit } from '../../../src/primitives/hit-count.ts';
 import { takeLimit } from '../../../src/primitives/limit.ts';
 import {
@@ -10,7 +11,6 @@ import {
   windowBeside,
   windowsFor,
 } from '../../../src/primitives/limit-windows.ts';
-import { durationMsMax } from '../../../src/primitives/shape.ts';
 import { numbers } from '../support/rig.ts';
 import { dayMs, RuleRig, throws } from '../support/rule-rig.ts';
 

@@ -1,10 +1,11 @@
 /** Makes log entries for the store's state machine: well-formed, extreme and malformed. */
+
+import { durationMsMax } from '../../../../src/base/check-number.ts';
 import { SeededRandom } from '../../../../src/base/seeded-random.ts';
 import type { Command } from '../../../../src/kv/command.ts';
 import { deleteRequest, putRequest } from '../../../../src/mvcc/make-request.ts';
 import type { AppliedBatch } from '../../../../src/primitives/native/batch-runner.ts';
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
-import { durationMsMax } from '../../../../src/primitives/shape.ts';
 import { malform } from './malform.ts';
 import { itemTraits, runCommands } from './run-commands.ts';
 
