@@ -126,7 +126,7 @@ export function openGossip(options: WithAnyLogger<OpenGossipOptions> = {}): Prom
 
 /** A new key of 32 random bytes in base64, for `key` and for `keys.install`. */
 export function createGossipKey(): string {
-  return btoa(String.fromCharCode(...new NodeCrypto().randomBytes(32)));
+  return new NodeCrypto().randomBytes(32).toBase64();
 }
 
 function readGossipOptions(given: OpenGossipOptions): OpenGossipOptions {

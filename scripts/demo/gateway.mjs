@@ -92,7 +92,7 @@ function loadBalancer(platform) {
     const port = live()[path?.startsWith('/console') ? 0 : turn++ % live().length]?.port;
     if (port === undefined || request.socket.destroyed) return drop();
     const upstream = httpRequest({ host: '127.0.0.1', port, method, path, headers }, (reply) => {
-      // On Node 24, `pipeline` throws if its destination is closed.
+      // `pipeline` throws if its destination is closed.
       if (response.destroyed) return;
       response.writeHead(reply.statusCode ?? 502, reply.headers);
       pipeline(reply, response, (error) => error && drop());

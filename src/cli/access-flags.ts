@@ -1,6 +1,5 @@
 /** The flags with which commands connect to a running member. */
 
-import { decodeText } from '../base/decode-text.ts';
 import { type Client, connect, readAccess, readSecretFile } from '../client.ts';
 import { QuorateError } from '../index.ts';
 import type { ParsedFlags } from './flags.ts';
@@ -71,12 +70,12 @@ async function spellings(
   const variables = isNamed ? names : defaults.filter((name) => process.env[name]).slice(0, 1);
   const files = await Promise.all(paths.map(readSecretFile));
   const given = variables.map(variableValue);
-  const trimmed = [...files.map(decodeText), ...given].map((value) => value.trim());
   // What `readFileSync(path, 'utf8')` gives the service, with any byte-order mark.
   const exact = [
     ...files.map((bytes) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes)),
     ...given,
   ];
+  const trimmed = exact.map((value) => value.trim());
   const lines = exact.map((value) => value.replace(/\r?\n$/, ''));
   const endings = ['\n', '\r\n'].flatMap((end) => trimmed.map((value) => value + end));
   const others = [...exact, ...lines, ...endings].filter((value) => value.trim() !== '');

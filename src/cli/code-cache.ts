@@ -1,5 +1,5 @@
 /**
- * Enables V8's compile cache (Node 22.1 and later), which cuts startup time by a fifth. The cache
+ * Enables V8's compile cache, which cuts startup time by a fifth. The cache
  * is in `NODE_COMPILE_CACHE`, or else `node-compile-cache` in the temporary directory. It is
  * skipped if that is not writable or if `NODE_DISABLE_COMPILE_CACHE=1`.
  */
@@ -20,15 +20,9 @@ export function writeCodeCache(): void {
   flushCompileCache?.();
 }
 
-/** Releases without `getBuiltinModule` have no compile cache API either. */
-function nodeModule(): Partial<NewerModule> {
-  return (process.getBuiltinModule?.('node:module') ?? {}) as Partial<NewerModule>;
-}
-
-/** APIs missing from the type definitions of the oldest supported Node. */
-interface NewerModule {
-  enableCompileCache(folder: string): unknown;
-  flushCompileCache(): void;
+/** Deno has no compile cache. */
+function nodeModule(): Partial<typeof import('node:module')> {
+  return process.getBuiltinModule('node:module');
 }
 
 /**

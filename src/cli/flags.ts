@@ -3,6 +3,7 @@
  * argument, and repeatable flags.
  */
 import type { QuorateError } from '../base/errors.ts';
+import { flagWords } from '../base/go-flags.ts';
 import { invalid } from '../base/invalid.ts';
 import { nearest } from '../base/nearest.ts';
 
@@ -33,23 +34,14 @@ export interface ParsedFlags<K extends FlagKinds> {
 export function parseFlags<K extends FlagKinds>(args: readonly string[], kinds: K): ParsedFlags<K> {
   const texts = new Map<string, string[]>();
   const positionals: string[] = [];
-  for (let index = 0; index < args.length; index++) {
-    const arg = args[index]!;
-    if (arg === '--') {
-      positionals.push(...args.slice(index + 1));
-      break;
-    }
-    const match = /^--?([a-zA-Z][\w-]*)(?:=(.*))?$/s.exec(arg);
-    if (match === null) {
-      positionals.push(arg);
+  for (const word of flagWords(args, (name) => kinds[name] === 'switch')) {
+    if ('positional' in word) {
+      positionals.push(word.positional);
       continue;
     }
-    const name = match[1]!;
+    const { name, value } = word;
     const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
     if (kind === undefined) throw unknown(name, Object.keys(kinds));
-    let value = match[2];
-    if (value === undefined && kind === 'switch') value = 'true';
-    if (value === undefined) value = args[++index];
     if (value === undefined) throw invalid(`-${name} needs a value`);
     const given = texts.get(name) ?? [];
     if (given.length > 0 && kind !== 'list') throw invalid(`-${name} was specified more than once`);

@@ -1,7 +1,6 @@
 /** Uses a cluster from a process that is not one of its members. */
 
 import { QuorateError } from '../base/errors.ts';
-import { hexOf } from '../base/hex.ts';
 import type { NamesOf } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
@@ -136,7 +135,7 @@ export class Client implements ClientGroupHost {
 
   /** Used internally. Returns a random name for a new session. */
   newClientName(): string {
-    return hexOf(this.#ports.crypto.randomBytes(NAME_BYTES));
+    return this.#ports.crypto.randomBytes(NAME_BYTES).toHex();
   }
 }
 

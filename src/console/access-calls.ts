@@ -1,5 +1,4 @@
 /** Console calls for users, roles and permissions. The store enforces authorization. */
-import { base64Of } from '../base/base64.ts';
 import type { CallOptions, Kv, Permission } from '../kv/api.ts';
 import type { StoreCall, StoreCalls } from './call.ts';
 import type { Fields } from './fields.ts';
@@ -71,5 +70,5 @@ function nameAndPassword(fields: Fields) {
 
 /** Converts a permission to its JSON form. */
 export function keyPermission({ type, key, rangeEnd }: Permission): KeyPermission {
-  return { type, key: base64Of(key), end: base64Of(rangeEnd) };
+  return { type, key: key.toBase64(), end: rangeEnd.toBase64() };
 }

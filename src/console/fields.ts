@@ -1,6 +1,5 @@
 /** Validates the fields of a console request. */
 import { QuorateError } from '../base/errors.ts';
-import { latin1Bytes } from '../base/latin1.ts';
 
 type FieldValues = Readonly<Record<string, unknown>>;
 
@@ -94,7 +93,7 @@ function invalid(name: string, expected: string): QuorateError {
 function bytesOfBase64(text: string): Uint8Array | undefined {
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) return undefined;
   try {
-    return latin1Bytes(atob(text));
+    return Uint8Array.fromBase64(text);
   } catch {
     return undefined;
   }

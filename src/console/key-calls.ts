@@ -1,5 +1,4 @@
 /** Console calls that browse keys, read their history and edit them with conflict detection. */
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import {
   compareOf,
@@ -104,8 +103,8 @@ async function edit(
 export function keyState(kv: KeyValue, bytesMax = shownBytesMax): KeyState {
   const { key, value, createRevision, modRevision, version, lease } = kv;
   return {
-    key: base64Of(key),
-    value: base64Of(value.length > bytesMax ? value.subarray(0, bytesMax) : value),
+    key: key.toBase64(),
+    value: (value.length > bytesMax ? value.subarray(0, bytesMax) : value).toBase64(),
     valueBytes: value.length,
     createRevision,
     modRevision,

@@ -2,7 +2,6 @@
  * Lists one level of the key tree. The scan skips each folder's contents, so its cost depends on
  * the rows shown and not on the number of keys.
  */
-import { base64Of } from '../base/base64.ts';
 import { compareBytes, prefixEnd, successorOf } from '../base/compare-bytes.ts';
 import type { Kv, ReadOptions } from '../kv/api.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
@@ -52,7 +51,7 @@ export async function treeLevel(
       const next = minRangeEnd(prefixEnd(path) ?? noEnd, end);
       const inside = rangeRequest(batch[folder]!.key, { end: next, countOnly: true });
       const { count } = await kv.range(inside, localRead);
-      nodes.push({ kind: 'folder', key: base64Of(path), keys: count });
+      nodes.push({ kind: 'folder', key: path.toBase64(), keys: count });
       if (next === end) return { nodes, keys };
       cursor = next;
       limit = initialLimit;
@@ -62,7 +61,7 @@ export async function treeLevel(
     } else return { nodes, keys };
   }
   const rest = await kv.range(rangeRequest(cursor, { end, countOnly: true }), localRead);
-  return rest.count === 0 ? { nodes, keys } : { nodes, keys, next: base64Of(cursor) };
+  return rest.count === 0 ? { nodes, keys } : { nodes, keys, next: cursor.toBase64() };
 }
 
 /** The smaller of two range ends. */
@@ -91,5 +90,5 @@ function folderOf(
 }
 
 function keyNode({ key, modRevision, lease }: KeyValue): TreeNode {
-  return { kind: 'key', key: base64Of(key), modRevision, lease: lease !== 0n };
+  return { kind: 'key', key: key.toBase64(), modRevision, lease: lease !== 0n };
 }

@@ -3,7 +3,6 @@
  * key NAME/LEASE, with the lease in hexadecimal, and the oldest key wins. `quorate/store` uses
  * NAME/LEASE-N.
  */
-import { base64Of } from '../base/base64.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
 import type { LeaseStatus } from '../kv/api.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
@@ -22,7 +21,7 @@ export const leaseCalls: StoreCalls = {
         id: String(id),
         secondsLeft: ttlSeconds,
         secondsGranted: grantedTtlSeconds,
-        keys: keys.slice(0, keysShownMax).map(base64Of),
+        keys: keys.slice(0, keysShownMax).map((key) => key.toBase64()),
       }));
       return { items, total, locks: await locksOf(found, context) };
     },
@@ -63,12 +62,11 @@ async function locksOf(
     const { kvs } = await kv.range(rangeRequest(key), localRead);
     const [held] = kvs;
     if (held === undefined || !equalBytes(held.key, key)) continue;
-    const id = base64Of(name);
-    const lock = byName.get(id) ?? { name, holders: [] };
-    byName.set(id, lock);
+    const id = name.toBase64();
+    const lock = byName.getOrInsertComputed(id, () => ({ name, holders: [] }));
     lock.holders.push({
-      key: base64Of(key),
-      value: base64Of(held.value.subarray(0, 256)),
+      key: key.toBase64(),
+      value: held.value.subarray(0, 256).toBase64(),
       lease: String(lease.id),
       createRevision: held.createRevision,
       secondsLeft: lease.ttlSeconds,

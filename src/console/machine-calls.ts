@@ -1,5 +1,4 @@
 /** Console calls that show the state and recent changes of typed state machines. */
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Changes } from '../machine/change-history.ts';
 import type { StateCell } from '../machine/collections.ts';
@@ -49,7 +48,7 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
     const from = fields.has('from') ? (decodeValue(fields.bytes('from')) as Key) : undefined;
     const entries: MachineEntry[] = [];
     for (const [key, value] of table.entries({ from })) {
-      if (entries.length === itemsMax) return { entries, next: base64Of(encodeValue(key)) };
+      if (entries.length === itemsMax) return { entries, next: encodeValue(key).toBase64() };
       entries.push({
         ...(part.kind === 'list' ? {} : { key: jsonPreview(key) }),
         ...(part.kind === 'set' ? {} : { value: jsonPreview(value) }),

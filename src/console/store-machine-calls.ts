@@ -1,5 +1,4 @@
 /** Console calls that show the store's machines. They read its keys with the user's permissions. */
-import { base64Of } from '../base/base64.ts';
 import { hasCode } from '../base/has-code.ts';
 import { decodeValue } from '../machine/value-reader.ts';
 import { storedEntries, storedMachines } from '../store/machines/stored.ts';
@@ -20,7 +19,7 @@ export const storeMachineCalls: DataCalls = {
         key: jsonPreview(key),
         value: valuePreview(encoded),
       })),
-      ...(next && { next: base64Of(next) }),
+      ...(next && { next: next.toBase64() }),
     };
   }),
 };

@@ -4,7 +4,6 @@
  */
 
 import { assert } from '../base/assert.ts';
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
@@ -369,7 +368,7 @@ export class Agent implements Gossip {
   /** A member that started after the key was installed would be cut off once the others use it. */
   async #installWhereMissing(key: Uint8Array): Promise<void> {
     const { keys, responses } = await this.changeKeys({ kind: 'list' });
-    const holders = keys.get(base64Of(key)) ?? 0;
+    const holders = keys.get(key.toBase64()) ?? 0;
     if (holders > 0 && holders < responses) await this.changeKeys({ kind: 'install', key });
   }
 

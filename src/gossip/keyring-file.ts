@@ -3,7 +3,6 @@
  * change replaces the entire file.
  */
 
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import { parseQuietly } from '../base/quoting.ts';
 import type { Disk } from '../ports/disk.ts';
@@ -63,7 +62,7 @@ export class KeyringWriter {
 
 /** Encodes the keyring file, primary key first. */
 function encodeKeyring(keys: readonly Uint8Array[]): Uint8Array {
-  const texts = keys.map((key) => base64Of(key));
+  const texts = keys.map((key) => key.toBase64());
   return new TextEncoder().encode(`${JSON.stringify(texts, undefined, 2)}\n`);
 }
 

@@ -44,12 +44,7 @@ const known = new WeakMap<HttpHeaders, Metadata>();
 export function metadataFromHeaders(headers: HttpHeaders): Metadata {
   // Headers with a deadline never repeat, so caching would cost more than parsing.
   if (headers['grpc-timeout'] !== undefined) return readMetadata(headers);
-  let metadata = known.get(headers);
-  if (metadata === undefined) {
-    metadata = readMetadata(headers);
-    known.set(headers, metadata);
-  }
-  return metadata;
+  return known.getOrInsertComputed(headers, () => readMetadata(headers));
 }
 
 function readMetadata(headers: HttpHeaders): Metadata {

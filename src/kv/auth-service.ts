@@ -2,7 +2,6 @@
  * The calls for users, roles and tokens. The access checks themselves are in `mvcc/auth-rules.ts`.
  */
 import { QuorateError } from '../base/errors.ts';
-import { latin1Bytes } from '../base/latin1.ts';
 import { type AuthCommand, ROOT } from '../mvcc/auth-rules.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -216,7 +215,7 @@ export class AuthService implements KvAuth {
     if (request.hashedPassword === '') return this.#passwords.hash(request.password);
     // A supplied hash is stored unchanged. Logins work only if this member supports its algorithm.
     try {
-      return latin1Bytes(atob(request.hashedPassword));
+      return Uint8Array.fromBase64(request.hashedPassword);
     } catch {
       throw new QuorateError('authentication-failed', 'the hashed password is not valid base64');
     }

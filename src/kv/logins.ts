@@ -5,7 +5,6 @@
  * an older one. That is decided here, before proposing, so the rules for applying stay the same: the
  * revision is renewed if the user still has the password that the login was made with.
  */
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { AuthCommand, AuthRules } from '../mvcc/auth-rules.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -169,12 +168,9 @@ export class Logins {
 
   /** The hash includes its secret salt, so a stamp is of no use for guessing the password. */
   #stamp(passwordHash: Uint8Array): string {
-    let stamp = this.#stamps.get(passwordHash);
-    if (stamp === undefined) {
-      stamp = base64Of(this.#crypto.sha256(passwordHash).subarray(0, stampBytes));
-      this.#stamps.set(passwordHash, stamp);
-    }
-    return stamp;
+    return this.#stamps.getOrInsertComputed(passwordHash, () =>
+      this.#crypto.sha256(passwordHash).subarray(0, stampBytes).toBase64(),
+    );
   }
 
   #changed(change: AuthCommand): void {

@@ -48,12 +48,7 @@ export class LongLivedCallers {
     if (caller === undefined || caller.revision !== revision) return caller;
     const { user } = caller;
     if (this.#rules.user(user) === undefined) return caller;
-    let known = this.#known.get(user);
-    if (known === undefined) {
-      known = { user, revision };
-      this.#known.set(user, known);
-    }
-    return known;
+    return this.#known.getOrInsertComputed(user, () => ({ user, revision }));
   }
 
   /** Call it when the access rules have changed, before any permission is checked against them. */

@@ -6,7 +6,6 @@
  * the same name and password share one check, so a fleet that starts, or retries an old password,
  * counts as one guess.
  */
-import { base64Of } from '../base/base64.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { authNameBytesMax } from '../mvcc/auth-rules.ts';
@@ -92,7 +91,7 @@ export class Passwords {
       if (this.#crypto.equal(known.digest, digest)) return true;
     }
     const { results } = this.#guessesAt(name, user?.passwordHash);
-    const guess = base64Of(digest);
+    const guess = digest.toBase64();
     const earlier = results.get(guess);
     if (earlier !== undefined) return earlier;
     if (results.size >= GUESSES_MAX)

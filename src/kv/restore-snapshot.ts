@@ -7,7 +7,6 @@
 import { equalBytes } from '../base/compare-bytes.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
-import { hexOf } from '../base/hex.ts';
 import { stringifyJson } from '../base/json.ts';
 import type { Founder } from '../engine/cluster/initial-state.ts';
 import { restoredCluster } from '../engine/cluster/restored-cluster.ts';
@@ -71,7 +70,7 @@ export async function restoreSnapshotOn(
     founders,
     token: clusterToken,
     groupName: GROUP_NAME,
-    restored: stringifyJson([hexOf(hash), bumpRevision, markCompacted, withoutAuth]),
+    restored: stringifyJson([hash.toHex(), bumpRevision, markCompacted, withoutAuth]),
   });
   const store = await settled<OrderedStore>((then) =>
     ports.stores.open(`store/${GROUP_NAME}`, then),

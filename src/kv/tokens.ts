@@ -5,11 +5,9 @@
  * carries all of that itself.
  */
 
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
-import { latin1Bytes } from '../base/latin1.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Caller } from './api.ts';
 
@@ -151,14 +149,13 @@ function json(part: string): JwtPart | undefined {
 }
 
 function toBase64Url(bytes: Uint8Array): string {
-  return base64Of(bytes).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
+  return bytes.toBase64({ alphabet: 'base64url', omitPadding: true });
 }
 
 function fromBase64Url(text: string): Uint8Array | undefined {
   if (!/^[A-Za-z0-9_-]*$/.test(text)) return undefined;
   try {
-    const decoded = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
-    return latin1Bytes(decoded);
+    return Uint8Array.fromBase64(text, { alphabet: 'base64url' });
   } catch {
     return undefined;
   }

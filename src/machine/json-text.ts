@@ -7,7 +7,6 @@
  *     {"$object":[[name,value]]}   an object that has a field whose name begins with $
  */
 
-import { base64Of } from '../base/base64.ts';
 import { stringifyJson } from '../base/json.ts';
 
 /** @param value any encodable value from a machine's state */
@@ -30,7 +29,7 @@ export function jsonText(value: unknown): string {
 
 function objectText(value: object): string {
   if (Array.isArray(value)) return listText(value);
-  if (value instanceof Uint8Array) return `{"$bytes":"${base64Of(value)}"}`;
+  if (value instanceof Uint8Array) return `{"$bytes":"${value.toBase64()}"}`;
   if (value instanceof Date)
     return `{"$date":${jsonText(Number.isNaN(value.getTime()) ? null : value.toISOString())}}`;
   if (value instanceof Map) return `{"$map":${pairsText([...value])}}`;

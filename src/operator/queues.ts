@@ -1,6 +1,5 @@
 /** Queue administration that the console and `quorate queue` share. Neither knows a queue's format. */
 
-import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
 import { strictText } from '../store/backends/key-layout.ts';
@@ -27,7 +26,7 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
   try {
     return { encoding: 'utf8', text: strictText(bytes) };
   } catch {
-    return { encoding: 'base64', text: base64Of(bytes) };
+    return { encoding: 'base64', text: bytes.toBase64() };
   }
 }
 

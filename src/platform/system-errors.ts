@@ -8,7 +8,7 @@ import { isError } from '../base/type-checks.ts';
 /** An error with a system error code, as thrown by Node. */
 export type SystemError = Error & { readonly code?: string };
 
-/** From Node 24 on, `rmSync()` reports these errors only by the text of glibc, musl or macOS. */
+/** `rmSync()` reports these errors only by the text of glibc, musl or macOS. */
 const uncodedTexts: readonly (readonly [RegExp, string])[] = [
   [/^Too many open files in system/, 'ENFILE'],
   [/^(Too many open files|No file descriptors available)/, 'EMFILE'],

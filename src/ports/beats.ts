@@ -39,8 +39,7 @@ export function nextBeat(
 
 /** Calls `callback` no earlier than `dueMs`. Callbacks with the same time share one timer. */
 export function sharedTimer(clock: BeatClock, dueMs: number, callback: () => void): Cancel {
-  const slots = slotsByClock.get(clock) ?? new ChurnMap();
-  slotsByClock.set(clock, slots);
+  const slots = slotsByClock.getOrInsertComputed(clock, () => new ChurnMap());
   const slot = slots.get(dueMs) ?? openSlot(clock, slots, dueMs);
   const subscription = slot.due.subscribe(callback);
   return () => {

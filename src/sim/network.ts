@@ -288,17 +288,13 @@ export class SimNetwork {
   }
 
   #link(from: string, to: string): Link {
-    let links = this.#links.get(from);
-    if (links === undefined) {
-      links = new Map();
-      this.#links.set(from, links);
-    }
-    let link = links.get(to);
-    if (link === undefined) {
-      link = { cut: false, clogged: false, faults: null, waiting: [] };
-      links.set(to, link);
-    }
-    return link;
+    const links = this.#links.getOrInsertComputed(from, () => new Map());
+    return links.getOrInsertComputed(to, () => ({
+      cut: false,
+      clogged: false,
+      faults: null,
+      waiting: [],
+    }));
   }
 }
 

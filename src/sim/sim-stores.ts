@@ -50,11 +50,7 @@ export class SimStores implements Stores {
       if (parts instanceof QuorateError) return callback(parts);
       const failed = this.#volume.failureOf('read', path);
       if (failed !== null) return callback(failure('opening', path));
-      let content = this.#volume.stores.get(path);
-      if (content === undefined) {
-        content = sortedTable();
-        this.#volume.stores.set(path, content);
-      }
+      const content = this.#volume.stores.getOrInsertComputed(path, () => sortedTable());
       const store = new SimStore(path, content, this.#volume, this.#process);
       store.takesLargeBatches = this.#takesLargeBatches;
       callback(store);

@@ -86,18 +86,13 @@ function trappedProperties(): Trapped[] {
       names: ['Date', 'setTimeout', 'setInterval', 'setImmediate', 'fetch', ...runtimeErrorNames],
     },
     { of: 'Math', object: Math, names: ['random'] },
+    { of: 'performance', object: performance, names: ['now'] },
+    { of: 'crypto', object: crypto, names: ['getRandomValues', 'randomUUID'] },
   ];
-  if (globalThis.performance !== undefined) {
-    trapped.push({ of: 'performance', object: globalThis.performance, names: ['now'] });
-  }
-  if (globalThis.crypto !== undefined) {
-    const names = ['getRandomValues', 'randomUUID'];
-    trapped.push({ of: 'crypto', object: globalThis.crypto, names });
-  }
   if (typeof process === 'undefined') return trapped;
   trapped.push({ of: 'process', object: process, names: ['hrtime', 'uptime'] });
   for (const [name, names] of Object.entries(builtins)) {
-    const object = process.getBuiltinModule?.(`node:${name}`);
+    const object = process.getBuiltinModule(`node:${name}`);
     if (object !== undefined) trapped.push({ of: name, object, names });
   }
   return trapped;
@@ -106,7 +101,7 @@ function trappedProperties(): Trapped[] {
 /** Named imports of Node's built-in modules see the changes only after an explicit sync. */
 function syncBuiltins(): void {
   if (typeof process === 'undefined') return;
-  process.getBuiltinModule?.('node:module')?.syncBuiltinESMExports();
+  process.getBuiltinModule('node:module').syncBuiltinESMExports();
 }
 
 /** Allows date arithmetic, but not reading the current time. */

@@ -127,12 +127,10 @@ export class World {
 
   /** Returns the node with this name. The first call creates it and starts its first process. */
   node(name: string, options: NodeOptions = {}): SimNode {
-    let node = this.#nodes.get(name);
-    if (node === undefined) {
-      node = new SimNode(name, this.#scheduler, this.network, { ...this.#nodeOptions, ...options });
-      this.#nodes.set(name, node);
-    }
-    return node;
+    return this.#nodes.getOrInsertComputed(
+      name,
+      () => new SimNode(name, this.#scheduler, this.network, { ...this.#nodeOptions, ...options }),
+    );
   }
 
   /** Returns a generator for `purpose`, whose sequence is independent of all other generators. */

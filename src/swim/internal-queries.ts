@@ -3,7 +3,6 @@
  * conflicts (`_serf_conflict`) and keyring changes (`_serf_install-key` and related).
  */
 
-import { base64Of } from '../base/base64.ts';
 import type { Address, KeyOperation, Outcome, QueryKey } from './api.ts';
 import type { Context } from './context.ts';
 import { type MemberTable, sameAddress } from './member-table.ts';
@@ -210,7 +209,7 @@ export class InternalQueries {
 
   /** Lists as many keys as fit in a response. The message reports any truncation. */
   #listKeys(): Uint8Array {
-    const keys = this.#keyring.keys.map(base64Of);
+    const keys = this.#keyring.keys.map((key) => key.toBase64());
     const primaryKey = keys[0]!;
     const bytesMax = this.#context.settings.queryResponseBytesMax - answerFrameBytes;
     for (let shown = keys.length; ; shown--) {

@@ -5,20 +5,11 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 const encoder = new TextEncoder();
 
 export function bytesOf(base64: Base64): Uint8Array {
-  return Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
-}
-
-export function base64Of(bytes: Uint8Array): Base64 {
-  let text = '';
-  // Convert in chunks, because the number of arguments in a call is limited.
-  for (let at = 0; at < bytes.length; at += 8192) {
-    text += String.fromCharCode(...bytes.subarray(at, at + 8192));
-  }
-  return btoa(text);
+  return Uint8Array.fromBase64(base64);
 }
 
 export function base64OfText(text: string): Base64 {
-  return base64Of(encoder.encode(text));
+  return encoder.encode(text).toBase64();
 }
 
 /** Whether the byte is a control character other than tab, LF and CR. */

@@ -1,7 +1,7 @@
 /** Loads one level of the key tree, and reloads it when keys are added or deleted. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TreeLevel, TreeNode } from '../../src/console/protocol.ts';
-import { base64Of, bytesOf } from './bytes.ts';
+import { bytesOf } from './bytes.ts';
 import { type EtcdRange, separatorBytes, startsWith } from './key-ranges.ts';
 import { update } from './live.ts';
 import { CallError, call } from './server.ts';
@@ -25,7 +25,7 @@ export function useLevel(prefix: Uint8Array, range: EtcdRange): OpenLevel {
   const pages = useRef(1);
   const latestRequest = useRef(0);
   const separator = separatorBytes.value;
-  const encodedPrefix = base64Of(prefix);
+  const encodedPrefix = prefix.toBase64();
 
   /** Loads `count` pages starting at `from`, and appends them to `loaded`. */
   const load = async (count: number, from: string, loaded: readonly TreeNode[]): Promise<void> => {

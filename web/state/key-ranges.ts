@@ -1,7 +1,7 @@
 /** The key ranges that the user can read, and the folder separator. */
 import { computed, signal } from '@preact/signals';
 import type { Base64 } from '../../src/console/protocol.ts';
-import { base64Of, base64OfText, bytesOf } from './bytes.ts';
+import { base64OfText, bytesOf } from './bytes.ts';
 import { session } from './session.ts';
 
 const storageKey = 'quorate-separator';
@@ -20,7 +20,7 @@ export interface EtcdRange {
   readonly end: Base64;
 }
 
-const noEnd = base64Of(Uint8Array.of(0));
+const noEnd = Uint8Array.of(0).toBase64();
 
 /** The readable ranges: all keys, or those that the user's roles allow. */
 export const readable = computed<readonly EtcdRange[]>(() => {
@@ -35,9 +35,9 @@ export const readable = computed<readonly EtcdRange[]>(() => {
 export function rangeOfPrefix(prefix: Uint8Array): EtcdRange {
   const last = prefix.findLastIndex((byte) => byte !== 0xff);
   const end = prefix.slice(0, last + 1);
-  if (last < 0) return { key: base64Of(prefix), end: noEnd };
+  if (last < 0) return { key: prefix.toBase64(), end: noEnd };
   end[last]!++;
-  return { key: base64Of(prefix), end: base64Of(end) };
+  return { key: prefix.toBase64(), end: end.toBase64() };
 }
 
 /** The prefix that the range covers exactly, or undefined for a single key or any other range. */

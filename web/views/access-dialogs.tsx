@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { AccessRules, KeyPermission } from '../../src/console/protocol.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { Check, PasswordField, Select, TextField } from '../parts/inputs.tsx';
-import { base64Of, bytesOfLine } from '../state/bytes.ts';
+import { bytesOfLine } from '../state/bytes.ts';
 import { rangeOfPrefix } from '../state/key-ranges.ts';
 import { call } from '../state/server.ts';
 import { loadSession } from '../state/session.ts';
@@ -153,7 +153,7 @@ function GrantPermission({ name, close }: Pick<Props, 'close'> & { readonly name
   const [isPrefix, setPrefix] = useState(true);
   const run = async (): Promise<void> => {
     const bytes = bytesOfLine(key);
-    const range = isPrefix ? rangeOfPrefix(bytes) : { key: base64Of(bytes), end: '' };
+    const range = isPrefix ? rangeOfPrefix(bytes) : { key: bytes.toBase64(), end: '' };
     // An empty key means all keys, so start at the lowest one, a zero byte.
     const first = range.key === '' ? { ...range, key: 'AA==' } : range;
     await call('grant-permission', { name, type, ...first });

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { KeyState } from '../../src/console/protocol.ts';
 import { Choice, Notice } from '../parts/basics.tsx';
-import { base64Of, lineOf } from '../state/bytes.ts';
+import { lineOf } from '../state/bytes.ts';
 import { update } from '../state/live.ts';
 import { linkTo } from '../state/route.ts';
 import { CallError, call } from '../state/server.ts';
@@ -12,7 +12,7 @@ import { KeyValue } from './key-value.tsx';
 
 export function KeyDetails({ name }: { readonly name: Uint8Array }) {
   const text = words.value;
-  const key = base64Of(name);
+  const key = name.toBase64();
   const [state, setState] = useState<KeyState | null>();
   const [problem, setProblem] = useState<CallError>();
   const [shown, show] = useState<'value' | 'history'>('value');

@@ -4,7 +4,7 @@ import type { EditResult, KeyState } from '../../src/console/protocol.ts';
 import { Choice, Notice } from '../parts/basics.tsx';
 import { Dialog, problemOf } from '../parts/dialog.tsx';
 import { Difference } from '../parts/difference.tsx';
-import { base64Of, bytesOf, lineOf } from '../state/bytes.ts';
+import { bytesOf, lineOf } from '../state/bytes.ts';
 import { call } from '../state/server.ts';
 import { mayWrite } from '../state/session.ts';
 import { formsOf, shownAs, typedValue, type ValueForm } from '../state/value-forms.ts';
@@ -84,7 +84,7 @@ function Editor({
     event.preventDefault();
     setProblem('');
     try {
-      const value = base64Of(typedValue(typed, form, bytesOf(base.value)));
+      const value = typedValue(typed, form, bytesOf(base.value)).toBase64();
       const { key, modRevision } = base;
       const result = await call<EditResult>('put', { key, value, modRevision });
       if (result.done) close();

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { EditResult } from '../../src/console/protocol.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { TextArea, TextField } from '../parts/inputs.tsx';
-import { base64Of, base64OfText, bytesOfLine, lineOf } from '../state/bytes.ts';
+import { base64OfText, bytesOfLine, lineOf } from '../state/bytes.ts';
 import { goTo, route } from '../state/route.ts';
 import { call } from '../state/server.ts';
 import { words } from '../words/words.ts';
@@ -15,7 +15,7 @@ export function NewKey({ close }: { readonly close: () => void }) {
   const [value, setValue] = useState('');
   const run = async (): Promise<void> => {
     const key = bytesOfLine(name);
-    const fields = { key: base64Of(key), value: base64OfText(value), modRevision: 0 };
+    const fields = { key: key.toBase64(), value: base64OfText(value), modRevision: 0 };
     const result = await call<EditResult>('put', fields);
     if (!result.done) throw new Error(text.keyExists);
     goTo('keys', { key: lineOf(key) });

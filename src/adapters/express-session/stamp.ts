@@ -1,5 +1,4 @@
 /** A stamp names the contents of a session as its browser last saw them, without revealing them. */
-import { hexOf } from '../../base/hex.ts';
 import type { Crypto } from '../../ports/crypto.ts';
 import { jsonText } from '../../store/keys/formats.ts';
 
@@ -35,7 +34,10 @@ export function stamperOf(crypto: Pick<Crypto, 'hmacSha256'>, secret: unknown): 
   // A derived key, so that no stamp can pass for a cookie's signature.
   const key = crypto.hmacSha256(bytes, encoder.encode('quorate session stamp'));
   return (id, contents) =>
-    hexOf(crypto.hmacSha256(key, encoder.encode(`${id}\n${contents}`)).subarray(0, stampBytes));
+    crypto
+      .hmacSha256(key, encoder.encode(`${id}\n${contents}`))
+      .subarray(0, stampBytes)
+      .toHex();
 }
 
 /** The value of a cookie that needs no decoding. */

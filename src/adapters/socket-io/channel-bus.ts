@@ -114,8 +114,7 @@ export class ChannelBus implements MessageBus {
     const last = this.#batches.at(-1);
     if (last !== undefined && last.size + size <= batchBytesMax) return last;
     if (last === undefined) this.#core.clock.endOfTurn(() => this.#flush());
-    let settle!: Batch['settle'];
-    const published = new Promise<void>((resolve) => (settle = resolve));
+    const { promise: published, resolve: settle } = Promise.withResolvers<void>();
     published.catch((error: unknown) => this.#listener.failed(error));
     const header: Header = { sender: this.#id, sequence: ++this.#sequence };
     const batch = { parts: [encode(header)], size: 0, published, settle };

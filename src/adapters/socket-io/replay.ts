@@ -121,9 +121,6 @@ function groupBy<Key>(
 ): Map<Key, Waiting[]> {
   const groups = new Map<Key, Waiting[]>();
   for (const request of requests)
-    for (const key of keysOf(request)) {
-      if (!groups.has(key)) groups.set(key, []);
-      groups.get(key)!.push(request);
-    }
+    for (const key of keysOf(request)) groups.getOrInsertComputed(key, () => []).push(request);
   return groups;
 }

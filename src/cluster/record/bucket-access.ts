@@ -3,7 +3,6 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hasCode } from '../../base/has-code.ts';
-import { hexOf } from '../../base/hex.ts';
 import type { Archive } from '../../member/archive/archive.ts';
 import type { Bucket, BucketRequestOptions, OpenedBucket } from '../../ports/bucket.ts';
 import { sleep } from '../../ports/sleep.ts';
@@ -187,7 +186,7 @@ export class BucketAccess {
     for (;;) {
       const known = await this.readSecret(signal);
       if (known !== undefined) return known;
-      const bytes = new TextEncoder().encode(hexOf(this.ports.crypto.randomBytes(32)));
+      const bytes = new TextEncoder().encode(this.ports.crypto.randomBytes(32).toHex());
       await this.request(signal, (bucket, options) =>
         bucket.swap(secretKey, bytes, undefined, options),
       );
@@ -214,6 +213,6 @@ export class BucketAccess {
   }
 
   randomId(): string {
-    return hexOf(this.ports.crypto.randomBytes(8));
+    return this.ports.crypto.randomBytes(8).toHex();
   }
 }

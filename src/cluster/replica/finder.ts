@@ -7,7 +7,6 @@ import type { CancelController, CancelSignal } from '../../base/cancel-signal.ts
 import { QuorateError } from '../../base/errors.ts';
 import { releases } from '../../base/features.ts';
 import { hasCode } from '../../base/has-code.ts';
-import { hexOf } from '../../base/hex.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
@@ -236,6 +235,6 @@ export class Finder {
   }
 
   #randomId(): string {
-    return hexOf(this.#init.ports.crypto.randomBytes(8));
+    return this.#init.ports.crypto.randomBytes(8).toHex();
   }
 }

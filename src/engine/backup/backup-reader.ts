@@ -5,7 +5,6 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32 } from '../../base/fixed-numbers.ts';
-import { hexOf } from '../../base/hex.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { parseJson } from '../../base/json.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
@@ -132,7 +131,7 @@ export class BackupReader {
         this.#expect('between');
         this.#state = 'ended';
         const { groups, sha256 } = this.#json(content);
-        const end = { groups: this.#groups, sha256: hexOf(this.#sum.finish()) };
+        const end = { groups: this.#groups, sha256: this.#sum.finish().toHex() };
         if (groups !== end.groups || sha256 !== end.sha256) {
           throw this.#corruptError('SHA-256 checksum mismatch');
         }

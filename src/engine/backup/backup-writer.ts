@@ -1,6 +1,5 @@
 /** Produces the frames of a backup, in order, for the caller to send or store. */
 import { assert } from '../../base/assert.ts';
-import { hexOf } from '../../base/hex.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import {
@@ -58,7 +57,7 @@ export class BackupWriter {
 
   end(): Uint8Array {
     assert(this.#totals === undefined, 'the backup ended with a group still open');
-    this.sha256 = hexOf(this.#sum.finish());
+    this.sha256 = this.#sum.finish().toHex();
     const content = encodeJson({ groups: this.#groups, sha256: this.sha256 });
     return encodeBackupFrame('end', content, this.#checksum).bytes;
   }

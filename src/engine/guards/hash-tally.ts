@@ -40,13 +40,12 @@ export class HashTally {
 
   take(index: number, report: StateHashes & { from: MemberId }, respond: Respond): void {
     const checks = this.#checks;
-    const check = checks.get(index) ?? {
+    const check = checks.getOrInsertComputed(index, () => ({
       hashes: new Map(),
       reports: new Map(),
       waiting: new Map(),
       agreed: undefined,
-    };
-    checks.set(index, check);
+    }));
     check.hashes.set(report.from, countedHash(check, report));
     check.reports.set(report.from, report);
     check.waiting.set(report.from, respond);

@@ -1,6 +1,5 @@
 /** Long-running requests of Serf's agent RPC: join, leave and key operations. */
 import { QuorateError } from '../../base/errors.ts';
-import { latin1Bytes } from '../../base/latin1.ts';
 import { isError } from '../../base/type-checks.ts';
 import type { KeyOperation } from '../../swim/api.ts';
 import type { RpcAgent } from './agent.ts';
@@ -80,16 +79,16 @@ function keyOperation(
 
 /** Decodes a base64 key. Throws `invalid-config` unless it has 16, 24 or 32 bytes. */
 export function decodeBase64(text: string): Uint8Array {
-  let binary: string;
+  let key: Uint8Array;
   try {
-    binary = atob(text);
+    key = Uint8Array.fromBase64(text);
   } catch (cause) {
     throw new QuorateError('invalid-config', 'a key must be given in base64', { cause });
   }
-  if (![16, 24, 32].includes(binary.length)) {
+  if (![16, 24, 32].includes(key.length)) {
     throw new QuorateError('invalid-config', 'an encryption key must be 16, 24 or 32 bytes');
   }
-  return latin1Bytes(binary);
+  return key;
 }
 
 function failureOf(outcome: KeysOutcome): string {

@@ -11,7 +11,6 @@
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { hexOf } from '../../base/hex.ts';
 import { addProperty } from '../../base/prototypes.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../../base/type-checks.ts';
 
@@ -202,15 +201,10 @@ function bigintBytes(value: bigint): Uint8Array {
   const magnitude = value < 0n ? -value : value;
   if (magnitude === 0n) return new Uint8Array(0);
   const digits = magnitude.toString(16);
-  const even = digits.length % 2 === 0 ? digits : `0${digits}`;
-  const bytes = new Uint8Array(even.length / 2);
-  for (let index = 0; index < bytes.length; index++) {
-    bytes[index] = Number.parseInt(even.slice(index * 2, index * 2 + 2), 16);
-  }
-  return bytes;
+  return Uint8Array.fromHex(digits.length % 2 === 0 ? digits : `0${digits}`);
 }
 
 function bigintOf(bytes: Uint8Array): bigint {
-  const digits = hexOf(bytes);
+  const digits = bytes.toHex();
   return digits === '' ? 0n : BigInt(`0x${digits}`);
 }

@@ -170,8 +170,7 @@ export class SharedValues {
     options: ChangesOptions = {},
   ): AsyncIterableIterator<ValueChange<T>> {
     options = readOptions(options, { signal: 'signal' });
-    const readers = this.#readers.get(collection) ?? new Set();
-    this.#readers.set(collection, readers);
+    const readers = this.#readers.getOrInsertComputed(collection, () => new Set());
     const read = (entry: Entry): void => {
       queue.push({ key: entry.key, value: decoded<T>(entry), writer: entry.stamp.writer });
     };

@@ -213,8 +213,7 @@ export class ValueTable {
 
   #replace(stored: Stored): void {
     const { collection: name, key } = stored.entry;
-    const collection = this.#collections.get(name) ?? new Map<string, Stored>();
-    this.#collections.set(name, collection);
+    const collection = this.#collections.getOrInsertComputed(name, () => new Map<string, Stored>());
     const current = collection.get(key);
     if (current !== undefined) this.#count(current, -1);
     collection.set(key, stored);

@@ -4,7 +4,6 @@
  * restore.
  */
 import { ByteWriter } from '../../base/binary.ts';
-import { hexOf } from '../../base/hex.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { BackupWriter } from '../../engine/backup/backup-writer.ts';
@@ -28,7 +27,7 @@ export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource
   // which every cluster that writes to the archive raises, so a former cluster's id is never
   // reused.
   const identity = encodeJson([snapshot.key, snapshot.sha256, sequence, ends]);
-  const sha256 = hexOf(objects.archive.ports.crypto.sha256(identity));
+  const sha256 = objects.archive.ports.crypto.sha256(identity).toHex();
   const frames = () => extendedFrames(objects, plan, groups);
   const source = { read: () => encoded(objects, frames()) };
   summaries.set(source, { groups, sha256, frames });

@@ -69,8 +69,11 @@ export class Backlog {
 
   #sampleGroup(group: LocalGroup): void {
     const { id, appliedIndex: index } = group.replica;
-    const backlog = this.#groups.get(id) ?? { seenIndex: 0, changedIndex: 0, samples: [] };
-    this.#groups.set(id, backlog);
+    const backlog = this.#groups.getOrInsertComputed(id, () => ({
+      seenIndex: 0,
+      changedIndex: 0,
+      samples: [],
+    }));
     const sinceMs = this.#firstChangeMs(group, backlog.seenIndex);
     backlog.seenIndex = index;
     if (sinceMs === undefined) return;

@@ -1,5 +1,4 @@
 /** Snapshots: uploading their parts, and the JSON manifest that completes them. */
-import { hexOf } from '../../base/hex.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
@@ -41,7 +40,7 @@ const uploadsAtOnce = 3;
 /** Names the upload of a new snapshot, whose state is captured after segment `head` was written. */
 export function newUpload({ archive }: Objects, head: SegmentHead): string {
   const { clock, crypto } = archive.ports;
-  return uploadName(head.sequence + 1, clock.wallMs(), hexOf(crypto.randomBytes(6)));
+  return uploadName(head.sequence + 1, clock.wallMs(), crypto.randomBytes(6).toHex());
 }
 
 /** Stores a stream in parts, with a few requests in flight. Each chunk is copied before the next is read. */

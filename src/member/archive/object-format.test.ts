@@ -2,7 +2,6 @@ import { expect, vi } from 'vitest';
 import { fails } from '../../../test/cluster/unit/patterns.ts';
 import { cases, test } from '../../../test/cluster/unit/rig.ts';
 import { writeUint32 } from '../../base/fixed-numbers.ts';
-import { hexOf } from '../../base/hex.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import { currentKeyId, decodeObject, encodeObject, parsed } from './object-format.ts';
 
@@ -45,7 +44,7 @@ test('the first key encrypts, any decrypts, and each is derived once', async (ri
 
 test('the layout of a plain object', async (rig) => {
   const bytes = await encodeObject(rig.archive(), 'k', content);
-  expect(hexOf(bytes.subarray(0, -4))).toBe(['51415243', '01', '016b', '00', '010203'].join(''));
+  expect(bytes.subarray(0, -4).toHex()).toBe(['51415243', '01', '016b', '00', '010203'].join(''));
   expect(await currentKeyId(rig.archive())).toBe('');
 });
 

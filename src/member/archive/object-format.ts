@@ -11,7 +11,6 @@
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32, writeUint32 } from '../../base/fixed-numbers.ts';
-import { hexOf } from '../../base/hex.ts';
 import { xxhash32Of, xxhash32OfResizable } from '../../base/xxhash32.ts';
 import { aesGcmNonceBytes } from '../../ports/crypto.ts';
 import { settled } from '../../ports/settled.ts';
@@ -45,8 +44,7 @@ const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const derivedKeys = new WeakMap<Archive['ports'], Map<string, MasterKey>>();
 
 async function masterKey(archive: Archive, text: string): Promise<MasterKey> {
-  const known = derivedKeys.get(archive.ports) ?? new Map<string, MasterKey>();
-  derivedKeys.set(archive.ports, known);
+  const known = derivedKeys.getOrInsertComputed(archive.ports, () => new Map<string, MasterKey>());
   const name = `${archive.id}/${text}`;
   const cached = known.get(name);
   if (cached !== undefined) return cached;
@@ -55,7 +53,7 @@ async function masterKey(archive: Archive, text: string): Promise<MasterKey> {
   const bytes = await settled<Uint8Array>((answer) =>
     crypto.scrypt({ ...scryptSettings, password: utf8(text), salt }, answer),
   );
-  const key = { id: hexOf(crypto.hmacSha256(bytes, utf8('key id')).subarray(0, 8)), bytes };
+  const key = { id: crypto.hmacSha256(bytes, utf8('key id')).subarray(0, 8).toHex(), bytes };
   known.set(name, key);
   return key;
 }

@@ -8,7 +8,6 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { hexOf } from '../../base/hex.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
@@ -109,7 +108,7 @@ export class BackupCalls {
       throw new QuorateError('over-quota', `too many backups in progress (limit: ${sessionsMax})`);
     }
     const backup = this.#begin(options, isWholeLog === true);
-    const name = hexOf(this.#ports.crypto.randomBytes(16));
+    const name = this.#ports.crypto.randomBytes(16).toHex();
     const usedMs = this.#ports.clock.monotonicMs();
     const iterator = backup[Symbol.asyncIterator]();
     this.#sessions.set(name, { iterator, backup, last: undefined, usedMs, ended: false });

@@ -9,7 +9,6 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { hexOf } from '../../base/hex.ts';
 import type { NamesOf } from '../../base/known-options.ts';
 import type { GroupRecord, SystemCommand } from '../../engine/cluster/system-machine.ts';
 import type { Engine } from '../../engine/engine.ts';
@@ -78,7 +77,7 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
   const info = await inspectBackup(source, host.crypto.createSha256());
   const group = groupOf(info, restore.group);
   checkMachine(restore, group);
-  const restored = hexOf(host.crypto.randomBytes(16));
+  const restored = host.crypto.randomBytes(16).toHex();
   const voters = [engine.self];
   try {
     const record = (await host.propose({

@@ -180,8 +180,7 @@ export function checkMachine(stated: unknown): void {
 /** @throws QuorateError `invalid-name` */
 export function checkGroupName(name: string): void {
   const bytes = new TextEncoder().encode(name).length;
-  const isWellFormed = new TextDecoder().decode(new TextEncoder().encode(name)) === name;
-  if (bytes >= 1 && bytes <= nameBytesMax && isWellFormed && !/\p{Cc}/u.test(name)) return;
+  if (bytes >= 1 && bytes <= nameBytesMax && name.isWellFormed() && !/\p{Cc}/u.test(name)) return;
   const text = `a group name must be 1 to ${nameBytesMax} bytes of UTF-8, without control characters`;
   throw new QuorateError('invalid-name', text, { details: { bytes } });
 }

@@ -160,12 +160,12 @@ export class RaftEvents implements EngineObserver {
   }
 
   #of(group: GroupId): Seen {
-    let seen = this.#seen.get(group);
-    if (seen === undefined) {
-      seen = { term: 0, vote: 0, commit: 0, applied: 0 };
-      this.#seen.set(group, seen);
-    }
-    return seen;
+    return this.#seen.getOrInsertComputed(group, () => ({
+      term: 0,
+      vote: 0,
+      commit: 0,
+      applied: 0,
+    }));
   }
 
   #emit(event: RaftEvent): void {

@@ -36,11 +36,10 @@ export function credentialFiles(
   const { certFile, keyFile, caFile, crlFile } = given ?? {};
   if (!given || [certFile, keyFile, caFile, crlFile].every((path) => path === undefined))
     return undefined;
-  if (streams.certificates === undefined)
+  const { certificates } = streams;
+  if (certificates === undefined)
     throw new QuorateError('invalid-config', 'this platform cannot read certificate files');
-  const files = byOption.get(given) ?? new CredentialFiles(streams.certificates, given);
-  byOption.set(given, files);
-  return files;
+  return byOption.getOrInsertComputed(given, () => new CredentialFiles(certificates, given));
 }
 
 export class CredentialFiles {

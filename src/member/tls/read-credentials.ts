@@ -1,5 +1,4 @@
 /** Loads certificates from files, and reloads them when the files change. */
-import { base64Of } from '../../base/base64.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { settled } from '../../ports/settled.ts';
@@ -49,7 +48,7 @@ export async function readCredentials(
 function pemOfList(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes);
   if (text.includes('-----BEGIN')) return text;
-  const lines = base64Of(bytes).match(/.{1,64}/g) ?? [];
+  const lines = bytes.toBase64().match(/.{1,64}/g) ?? [];
   return ['-----BEGIN X509 CRL-----', ...lines, '-----END X509 CRL-----', ''].join('\n');
 }
 

@@ -4,7 +4,7 @@ import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { slicedHash } from '../crypto/sliced-hash.ts';
 import { lookup } from '../io/system.ts';
-import { builtinModule, http } from '../node-modules.ts';
+import { http } from '../node-modules.ts';
 import { systemCode } from '../system-errors.ts';
 
 export interface HttpRequest {
@@ -40,7 +40,7 @@ export class BucketHttp {
   async send(url: string, { method, headers, body, signal }: HttpRequest): Promise<HttpResponse> {
     if (signal?.aborted) throw signal.reason;
     const transport: Pick<typeof http, 'request' | 'Agent'> = url.startsWith('https:')
-      ? builtinModule('node:https')
+      ? process.getBuiltinModule('node:https')
       : http;
     this.#agent ??= new transport.Agent({ keepAlive: true, timeout: idleMsMax });
     const outgoing = transport.request(url, {

@@ -1,6 +1,5 @@
 /** SHA-256 of a text, in hexadecimal. It loads `node:crypto` on first use, which keeps startup short. */
-import { builtinModule } from '../node-modules.ts';
 
 export function sha256Hex(text: string): string {
-  return builtinModule('node:crypto').createHash('sha256').update(text).digest('hex');
+  return process.getBuiltinModule('node:crypto').createHash('sha256').update(text).digest('hex');
 }

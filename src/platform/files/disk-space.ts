@@ -2,7 +2,7 @@
 
 interface BlockCounts {
   readonly bsize: number;
-  /** Absent before Node 24. */
+  /** Bun and Deno may not report it. */
   readonly frsize?: number;
   readonly blocks: number;
   readonly bfree: number;

@@ -64,7 +64,6 @@ describe('a real disk', () => {
     ]);
   });
 
-  // Node 20's recursive mkdir would retry forever under /proc.
   test('fails if a directory cannot be created', async (context) => {
     context.skip(process.platform !== 'linux', 'needs /proc');
     const disk = new NodeDisk('/proc/quorate/a');

@@ -17,7 +17,6 @@ import { lockDirectory } from './directory-lock.ts';
 import { spaceOf } from './disk-space.ts';
 import { rename, syncDirectory, syncHandle } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
-import { makeDirectory } from './make-directory.ts';
 import { NodeFile } from './node-file.ts';
 import { treeSize } from './tree-size.ts';
 
@@ -176,7 +175,7 @@ export class NodeDisk implements Disk {
   }
 
   async #makeDirectory(at: string, path: string): Promise<void> {
-    const first = makeDirectory(at);
+    const first = fs.mkdirSync(at, { recursive: true, mode: 0o700 });
     if (first === undefined) return;
     // Sync each new directory's parent, up to the first directory that already existed.
     for (let made = at; ; made = join(made, '..')) {

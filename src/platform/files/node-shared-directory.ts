@@ -30,7 +30,6 @@ import { systemProfile } from '../process/system-profile.ts';
 import { diskError, socketError, systemCode } from '../system-errors.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { rename } from './durable-files.ts';
-import { makeDirectory } from './make-directory.ts';
 import { sessionFile } from './session-file.ts';
 
 /**
@@ -66,8 +65,8 @@ export class NodeSharedDirectory implements SharedDirectory {
 
   enter(): Promise<void> {
     return using(this.#at, async () => {
-      makeDirectory(this.#at);
-      makeDirectory(this.#own);
+      fs.mkdirSync(this.#at, { recursive: true, mode: 0o700 });
+      fs.mkdirSync(this.#own, { recursive: true, mode: 0o700 });
       const stale = this.#presence;
       this.#presence = await lockDirectory(this.#own, '', systemProfile());
       if (stale !== undefined) await unlock(stale);

@@ -1,6 +1,5 @@
 /** Reads text files on Node and polls them for changes, which works on every kind of volume. */
 
-import { decodeText } from '../../base/decode-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Answer, Cancel } from '../../ports/callbacks.ts';
 import { type TextFiles, textFileBytesMax } from '../../ports/text-files.ts';
@@ -13,7 +12,7 @@ const pollEveryMs = 1_000;
 export class NodeTextFiles implements TextFiles {
   read(path: string, answer: Answer<string>): void {
     readWhole(path).then(
-      (bytes) => answer(decodeText(bytes)),
+      (bytes) => answer(new TextDecoder().decode(bytes)),
       (error: unknown) => answer(diskError(error, { doing: 'reading', path })),
     );
   }

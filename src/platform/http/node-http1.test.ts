@@ -1,4 +1,4 @@
-/** Node 22 and early 24 drop the body of a response that ends while it is corked. */
+/** A response that ends while its socket is corked keeps its body. */
 import { expect, test } from 'vitest';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
 import type { HttpExchange, HttpListener } from '../../ports/http.ts';

@@ -265,8 +265,7 @@ export class Http1Exchange implements HttpExchange {
     if (this.#response.headersSent || this.#response.destroyed) return;
     const response = this.#response;
     response.writeHead(status, headers as OutgoingHttpHeaders);
-    // Send the headers together with a body written in this tick. Cork the socket, not the response:
-    // Node 22 and early 24 drop the chunks of a corked response when it ends.
+    // Send the headers together with a body written in this tick.
     const { socket } = response;
     socket?.cork();
     response.flushHeaders();

@@ -20,7 +20,6 @@ import type { Address } from '../../ports/streams.ts';
 import { placeText } from '../net/node-place.ts';
 import { remoteOf } from '../net/node-stream.ts';
 import { openSocket } from '../net/node-streams.ts';
-import { builtinModule } from '../node-modules.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { socketError } from '../system-errors.ts';
 import { tlsError } from '../tls/tls-options.ts';
@@ -58,7 +57,7 @@ export function connectHttp2(
     const socket = openSocket({ address, timeoutMs, ...tls });
     // A server that has closed its side, perhaps because it was killed, will never respond.
     socket.allowHalfOpen = false;
-    const { connect } = builtinModule('node:http2');
+    const { connect } = process.getBuiltinModule('node:http2');
     session = connect(`${wanted === undefined ? 'http' : 'https'}://${authority(address)}`, {
       createConnection: () => socket,
       settings: { initialWindowSize: windowBytes, enablePush: false },

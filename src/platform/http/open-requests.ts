@@ -29,7 +29,7 @@ export class OpenRequests {
       this.arrivedAtMs = this.#clock.monotonicMs();
       if (response.socket !== null) return this.#add(response);
       this.#pipelining.add(request.socket);
-      // A pipelined response waits behind another, and Node 20 never closes it if the client leaves then.
+      // A pipelined response waits behind another, and Node may never close it if the client leaves then.
       response.once('socket', () => this.#add(response));
     });
   }

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { lstatSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
-import { builtinModule, http } from '../node-modules.ts';
+import { http } from '../node-modules.ts';
 import { systemCode } from '../system-errors.ts';
 import type { IncomingMessage, Server, ServerResponse } from './node-types.ts';
 
@@ -20,7 +20,7 @@ export function createServer(
 
 /** Whether this is a worker of `node:cluster`, as under PM2, which gets traffic as soon as it listens. */
 export function sharesPort(): boolean {
-  return Reflect.get(builtinModule('node:cluster'), 'isWorker') === true;
+  return Reflect.get(process.getBuiltinModule('node:cluster'), 'isWorker') === true;
 }
 
 /** @throws Error of Node, such as `EADDRINUSE` */

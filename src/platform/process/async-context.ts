@@ -3,7 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 
 export { AsyncLocalStorage } from 'node:async_hooks';
 
-/** Like `AsyncResource.bind`, which is many times slower on Node 20. */
+/** Like `AsyncResource.bind`, which is many times slower. */
 export function bindContext<Args extends unknown[], Result>(
   callback: (...args: Args) => Result,
 ): (...args: Args) => Result {

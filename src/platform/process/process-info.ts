@@ -12,7 +12,7 @@ export function hostName(): string {
 
 /**
  * The size at which long-lived objects exhaust the JavaScript heap. V8's own figure includes the young
- * generation, which `--max-old-space-size` does not shrink: 192 MiB on Node 24.
+ * generation, which `--max-old-space-size` does not shrink: 192 MiB.
  */
 export function heapLimitBytes(
   flags = `${process.env.NODE_OPTIONS ?? ''} ${process.execArgv.join(' ')}`,

@@ -7,7 +7,7 @@ import type { Thread, ThreadPort } from '../../ports/thread.ts';
 import { CallBoard } from '../io/call-board.ts';
 import { packageRequire } from '../package-require.ts';
 import { haltAtExit, onProcessExit } from './host-process.ts';
-import { startTrusting } from './worker-options.ts';
+import { withoutPreloads } from './worker-options.ts';
 
 /** V8 would let it grow to several times the member's live heap. */
 const youngGenerationMb = 12;
@@ -21,15 +21,12 @@ export function startStoreThread(): Thread {
   // On Node, a worker started from a file fails if it inherits `--input-type`. Deno needs the file,
   // because it drops the messages that arrive during an `import()`.
   const isDeno = process.versions.deno !== undefined;
-  const worker = startTrusting(
-    (options) =>
-      new Worker(isDeno ? new URL(url) : `import(${JSON.stringify(url)})`, {
-        ...options,
-        eval: !isDeno,
-        workerData: board.memory,
-        resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMb },
-      }),
-  );
+  const worker = new Worker(isDeno ? new URL(url) : `import(${JSON.stringify(url)})`, {
+    ...withoutPreloads(),
+    eval: !isDeno,
+    workerData: board.memory,
+    resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMb },
+  });
   let isAbandoned = false;
   worker.once(
     'exit',

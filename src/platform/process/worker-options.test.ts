@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../files/temporary-directory.ts';
-import { startTrusting, withoutPreloads } from './worker-options.ts';
+import { withoutPreloads } from './worker-options.ts';
 
 it('changes no worker options if the process preloads no application modules', () => {
   const env = { NODE_OPTIONS: '--require /app/.pnp.cjs' };
@@ -36,10 +36,10 @@ it("a worker thread inherits the process's TLS, DNS and HTTP flags", async () =>
   expect(await once(worker, 'message')).toEqual([['TLSv1.3', 'ipv4first', false, 30_000]]);
 });
 
-it('a worker gets --use-system-ca beside a preload, unless Node rejects it there', async () => {
+it('a worker gets --use-system-ca beside a preload', async () => {
   const parent = { execArgv: ['-r', 'agent'], env: { NODE_OPTIONS: '--use-system-ca' } };
-  expect(startTrusting((options) => options.execArgv, parent)).toEqual(['--use-system-ca']);
-  const worker = startTrusting((options) => new Worker('', { ...options, eval: true }), parent);
+  expect(withoutPreloads(parent).execArgv).toEqual(['--use-system-ca']);
+  const worker = new Worker('', { ...withoutPreloads(parent), eval: true });
   expect(await once(worker, 'exit')).toEqual([0]);
 });
 
@@ -49,7 +49,6 @@ it('ignores what Node posts from a thread, as it does under --watch', async ({
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const options = { name: 'a', dataDir: join(directory.path, 'data'), thread: true };
-  // Only Node 24 and later post these themselves.
   const program = `const threads = require('node:worker_threads');
     threads.Worker = class extends threads.Worker {
       constructor(...args) {

@@ -3,7 +3,6 @@
  * They would start a second tracing agent there, or bind a port twice.
  */
 import type { WorkerOptions } from 'node:worker_threads';
-import { systemCode } from '../system-errors.ts';
 
 type Parent = Pick<NodeJS.Process, 'execArgv' | 'env'>;
 type Options = Pick<WorkerOptions, 'execArgv' | 'env'>;
@@ -18,31 +17,13 @@ const takesValue =
  * process-wide flags.
  */
 const inherited =
-  /^--(?:preserve-symlinks|enable-source-maps|no-(?:warnings|deprecation|addons)|(?:experimental-)?permission|allow-[a-z-]+|tls-(?:min|max)-v1\.\d|(?:no-|enable-)?network-family-autoselection|(?:no-)?use-env-proxy)$/;
-/** Later releases of Node 24 apply it to each thread. Earlier ones apply it to the process, and reject it in a worker. */
-const systemCa = /^--(?:no-)?use-system-ca$/;
+  /^--(?:preserve-symlinks|enable-source-maps|no-(?:warnings|deprecation|addons)|(?:experimental-)?permission|allow-[a-z-]+|tls-(?:min|max)-v1\.\d|(?:no-|enable-)?network-family-autoselection|(?:no-)?use-(?:env-proxy|system-ca))$/;
 
 /**
  * Worker options without the preloads. Empty if there are none, so the worker inherits everything.
  */
 export function withoutPreloads(parent: Parent = process): Options {
   return sortFlags(parent).hasPreload ? keptOptions(parent) : {};
-}
-
-/** Starts a worker that makes TLS connections, {@link withoutPreloads} but with the parent's trusted CAs. */
-export function startTrusting<Started>(
-  start: (options: Options) => Started,
-  parent: Parent = process,
-): Started {
-  const options = withoutPreloads(parent);
-  const { trust } = sortFlags(parent);
-  if (options.execArgv === undefined || trust.length === 0) return start(options);
-  try {
-    return start({ ...options, execArgv: [...options.execArgv, ...trust] });
-  } catch (error) {
-    if (systemCode(error) !== 'ERR_WORKER_INVALID_EXEC_ARGV') throw error;
-    return start(options);
-  }
 }
 
 /** Worker options with only the flags that it needs, which leaves out `--input-type` too. */
@@ -53,7 +34,6 @@ export function keptOptions(parent: Parent = process): Options {
 function sortFlags({ execArgv, env }: Parent) {
   const words = [...wordsOf(env.NODE_OPTIONS ?? ''), ...execArgv];
   const kept: string[] = [];
-  const trust: string[] = [];
   let hasPreload = false;
   for (let at = 0; at < words.length; at++) {
     const [name = '', joined] = words[at]!.split(/=(.*)/s);
@@ -61,14 +41,13 @@ function sortFlags({ execArgv, env }: Parent) {
     const isPreload = preload.test(flag);
     if (!isPreload && !takesValue.test(flag)) {
       if (inherited.test(flag)) kept.push(words[at]!);
-      else if (systemCa.test(flag)) trust.push(words[at]!);
       continue;
     }
     const value = joined ?? words[++at] ?? '';
     if (isPreload && !resolver.test(value)) hasPreload = true;
     else kept.push(flag, value);
   }
-  return { kept, trust, hasPreload };
+  return { kept, hasPreload };
 }
 
 /** Splits `NODE_OPTIONS` as Node does: at spaces outside double quotes. */

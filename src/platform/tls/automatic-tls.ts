@@ -10,7 +10,6 @@
 import { X509Certificate } from 'node:crypto';
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { makeDirectory } from '../files/make-directory.ts';
 import { diskError } from '../system-errors.ts';
 import { keyFromSecret, makeCertificate } from './certificate.ts';
 
@@ -89,7 +88,7 @@ async function certified(
     if (side === 'client' && (await serves(certificatePath, hosts))) {
       return { certificatePath, keyPath };
     }
-    makeDirectory(directory);
+    await fs.mkdir(directory, { recursive: true, mode: 0o700 });
     const nowMs = Date.now();
     const untilMs = nowMs + validityYears * 365 * dayMs;
     const made = make({ name: 'quorate', hosts, fromMs: nowMs - earlierMs, untilMs });

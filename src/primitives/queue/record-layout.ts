@@ -123,12 +123,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** The index of the items in a state. Plain waiting items (see `isFresh`) and spared ones have their own. */
   #index(state: ItemState, isSpared = false): SortedSet {
     const name = isSpared ? `spared-${state}` : state;
-    let index = this.#indexes.get(name);
-    if (index === undefined) {
-      index = new SortedSet(this.view.records, `#${name}/${this.name}`);
-      this.#indexes.set(name, index);
-    }
-    return index;
+    return this.#indexes.getOrInsertComputed(
+      name,
+      () => new SortedSet(this.view.records, `#${name}/${this.name}`),
+    );
   }
 
   find(id: ByteString): RecordItem | undefined {

@@ -71,11 +71,10 @@ export function checkEvents(view: View, events: readonly ItemEvent[]): void {
     const { layout, item, isRepeat } = targetOf(view, event, received);
     if (isRepeat) continue;
     const key = `${event.queue}/${event.id}`;
-    const total = totals.get(key) ?? {
+    const total = totals.getOrInsertComputed(key, () => ({
       count: item === undefined ? 0 : firmEventsOf(layout, item).length,
       size: 0,
-    };
-    totals.set(key, total);
+    }));
     total.size += eventSize(event);
     if (item !== undefined) checkRoom(layout, item, 'events', total.size);
     checkInboxSize(event.id, ++total.count, total.size);

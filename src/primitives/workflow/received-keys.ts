@@ -26,8 +26,7 @@ export class ReceivedKeys {
   }
 
   isIn(sent: readonly SentKey[], { name, idempotencyKey }: Keyed): boolean {
-    const scan = this.#scans.get(sent) ?? { length: 0, found: new Set() };
-    this.#scans.set(sent, scan);
+    const scan = this.#scans.getOrInsertComputed(sent, () => ({ length: 0, found: new Set() }));
     for (; scan.length < sent.length; scan.length++) {
       const [sentName, sentKey] = sent[scan.length]!;
       if (this.#wanted.has(sentKey)) scan.found.add(`${sentKey}/${sentName}`);

@@ -54,8 +54,11 @@ function mapsBeside(steps: readonly Step[], group: string): string[] {
   for (const [at, step] of steps.entries()) {
     const path = outermostGroupOf(step.branch);
     if (path === '') continue;
-    const span = spans.get(path) ?? { first: at, last: at, beside: new Set() };
-    spans.set(path, span);
+    const span = spans.getOrInsertComputed(path, () => ({
+      first: at,
+      last: at,
+      beside: new Set(),
+    }));
     span.last = at;
     span.beside.add(step.beside);
   }

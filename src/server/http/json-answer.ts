@@ -93,12 +93,7 @@ function writeShort(out: JsonBytes, parts: readonly Part[], message: Fields): vo
 const known = new Map<DescMessage, readonly Part[]>();
 
 function partsOf(schema: DescMessage): readonly Part[] {
-  let parts = known.get(schema);
-  if (parts === undefined) {
-    parts = schema.fields.map(partOf);
-    known.set(schema, parts);
-  }
-  return parts;
+  return known.getOrInsertComputed(schema, () => schema.fields.map(partOf));
 }
 
 function partOf(field: DescField): Part {

@@ -1,5 +1,4 @@
 /** Writes JSON into a growable buffer. Most of it is base64, which needs no intermediate string. */
-import { writeBase64 } from '../../base/base64.ts';
 
 const encoder = new TextEncoder();
 const quote = 0x22;
@@ -38,8 +37,8 @@ export class JsonBytes {
   /** Writes bytes as a quoted base64 string (RFC 4648, section 4). */
   base64(value: Uint8Array): void {
     this.#reserve(2 + 4 * Math.ceil(value.length / 3));
-    this.#bytes[this.#at] = quote;
-    this.#at = writeBase64(value, this.#bytes, this.#at + 1);
+    this.#bytes[this.#at++] = quote;
+    this.#at += encoder.encodeInto(value.toBase64(), this.#bytes.subarray(this.#at)).written;
     this.#bytes[this.#at++] = quote;
   }
 

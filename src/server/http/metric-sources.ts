@@ -71,11 +71,10 @@ export class PeerLinks {
       roundTrips: headLines(roundTrips, 'histogram', 'Round-trip time to a peer in seconds.'),
     };
     for (const peer of this.#peers()) {
-      const seen = this.#seen.get(peer.id) ?? {
+      const seen = this.#seen.getOrInsertComputed(peer.id, () => ({
         failures: 0,
         roundTrips: Histogram.doubling(0.1, 16),
-      };
-      this.#seen.set(peer.id, seen);
+      }));
       if (!peer.connected) seen.failures += passedSeconds;
       else if (peer.roundTripMs !== undefined) seen.roundTrips.add(peer.roundTripMs);
       const id = peer.id.toString(16);

@@ -83,8 +83,8 @@ function flagIn(section: Readonly<Record<string, FlagName>>, name: string): Flag
 
 async function parsed(content: string, path: string, warnings: string[]): Promise<unknown> {
   // Invalid encoding is harmless inside a comment.
-  if (content.replace(/(^|\s)#.*/g, '').includes('\uFFFD')) {
-    throw invalid(`${path} is neither UTF-8 nor UTF-16: save it as one of them`);
+  if (content.includes('\0') || content.replace(/(^|\s)#.*/g, '').includes('\uFFFD')) {
+    throw invalid(`${path} is not UTF-8: save it in that encoding`);
   }
   // Imported lazily, because loading the YAML parser would slow every start.
   const { parseDocument, visit } = await import('yaml');

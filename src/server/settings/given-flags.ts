@@ -3,6 +3,7 @@
  * both as a flag and in the environment is an error, and a configuration file disables both.
  */
 
+import { flagWords } from '../../base/go-flags.ts';
 import { invalid } from '../../base/invalid.ts';
 import { fileTexts } from './file-texts.ts';
 import { type FlagName, flagNamed, flagTable } from './flag-table.ts';
@@ -60,10 +61,13 @@ export async function givenFlags({ args, env, readFile }: FlagSources): Promise<
 function argumentTexts(args: readonly string[]): Map<FlagName, string> {
   const texts = new Map<FlagName, string>();
   const writtenAs = new Map<FlagName, string>();
-  for (let index = 0; index < args.length; index++) {
-    const match = /^--?([a-z][\w-]*)(?:=(.*))?$/s.exec(args[index]!);
-    if (match === null) throw invalid(notFlag(args[index]!));
-    const given = match[1]!;
+  const isSwitch = (given: string): boolean => {
+    const name = flagNamed(given);
+    return name !== undefined && flagTable[name].kind === 'switch';
+  };
+  for (const word of flagWords(args, isSwitch)) {
+    if ('positional' in word) throw invalid(notFlag(word.positional));
+    const { name: given, value: text } = word;
     const name = flagNamed(given);
     if (name === undefined) throw invalid(`flag provided but not defined: -${given}`);
     const before = writtenAs.get(name);
@@ -73,9 +77,6 @@ function argumentTexts(args: readonly string[]): Map<FlagName, string> {
       );
     }
     writtenAs.set(name, given);
-    let text = match[2];
-    if (text === undefined && flagTable[name].kind === 'switch') text = 'true';
-    if (text === undefined) text = args[++index];
     if (text === undefined) throw invalid(`flag needs an argument: -${name}`);
     // As with Go's flags, the last value wins.
     texts.set(name, text);

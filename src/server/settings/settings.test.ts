@@ -172,7 +172,10 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     expect(await name('name: a\n---\nname: b\n')).toBe('a');
     expect(await name('name: a\nname: b\n')).toBe('b');
     expect(await name('name: a # Zo\uFFFD')).toBe('a');
-    await expect(name('name: Zo\uFFFD')).rejects.toThrow('neither UTF-8 nor UTF-16');
+    await expect(name('name: Zo\uFFFD')).rejects.toThrow('is not UTF-8');
+    await expect(name(Buffer.from('name: a', 'utf16le').toString())).rejects.toThrow(
+      'is not UTF-8',
+    );
     await expect(name('\tname: a')).rejects.toThrow('Tabs are not allowed');
   });
 

@@ -328,8 +328,7 @@ export class ConsensusChecker {
     const commitments = this.#commitmentsOf(name, group);
     if (message.type === 'vote-reply' && message.granted) {
       const { term, to } = message;
-      const known = commitments.votes.get(term) ?? to;
-      commitments.votes.set(term, known);
+      const known = commitments.votes.getOrInsertComputed(term, () => to);
       this.#groupInfo(group).granted.push({ term, voter: message.from, candidate: to });
       const where = `${name}, group ${group}, term ${term}`;
       if (known !== to) this.#report('one-vote', `${where}: voted for ${known} and for ${to}`);
@@ -357,11 +356,7 @@ export class ConsensusChecker {
       const where = `${name}, group ${group}, term ${term}`;
       this.#report('log-matching', `${where}: entry ${index} differs from the leader's`);
     }
-    let ackedByTerm = acknowledged.get(from);
-    if (ackedByTerm === undefined) {
-      ackedByTerm = new Map();
-      acknowledged.set(from, ackedByTerm);
-    }
+    const ackedByTerm = acknowledged.getOrInsertComputed(from, () => new Map());
     ackedByTerm.set(term, Math.max(ackedByTerm.get(term) ?? 0, index));
     commitments.term = Math.max(commitments.term, term);
     if (term < commitments.ackedTerm) return;
@@ -371,36 +366,27 @@ export class ConsensusChecker {
   }
 
   #commitmentsOf(name: string, group: number): Commitments {
-    let groups = this.#commitments.get(name);
-    if (groups === undefined) {
-      groups = new Map();
-      this.#commitments.set(name, groups);
-    }
-    let commitments = groups.get(group);
-    if (commitments === undefined) {
-      commitments = { term: 0, votes: new Map(), ackedTerm: 0, ackedIndex: 0 };
-      groups.set(group, commitments);
-    }
-    return commitments;
+    const groups = this.#commitments.getOrInsertComputed(name, () => new Map());
+    return groups.getOrInsertComputed(group, () => ({
+      term: 0,
+      votes: new Map(),
+      ackedTerm: 0,
+      ackedIndex: 0,
+    }));
   }
 
   #groupInfo(group: number): GroupInfo {
-    let info = this.#groups.get(group);
-    if (info === undefined) {
-      info = {
-        leaders: new Map(),
-        latestLeader: undefined,
-        committed: new Map(),
-        commitsByTerm: [],
-        highestCommit: 0,
-        lastChange: 0,
-        acknowledged: new Map(),
-        confirmations: new Confirmations(),
-        granted: [],
-      };
-      this.#groups.set(group, info);
-    }
-    return info;
+    return this.#groups.getOrInsertComputed(group, () => ({
+      leaders: new Map(),
+      latestLeader: undefined,
+      committed: new Map(),
+      commitsByTerm: [],
+      highestCommit: 0,
+      lastChange: 0,
+      acknowledged: new Map(),
+      confirmations: new Confirmations(),
+      granted: [],
+    }));
   }
 
   #report(rule: string, message: string): void {

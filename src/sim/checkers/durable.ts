@@ -164,12 +164,12 @@ export class DurableLedger {
   }
 
   #group(group: number): Durable {
-    let known = this.#groups.get(group);
-    if (known === undefined) {
-      known = { lastIndex: 0, lastTerm: 0, term: 0, vote: 0 };
-      this.#groups.set(group, known);
-    }
-    return known;
+    return this.#groups.getOrInsertComputed(group, () => ({
+      lastIndex: 0,
+      lastTerm: 0,
+      term: 0,
+      vote: 0,
+    }));
   }
 }
 

@@ -187,12 +187,7 @@ export class StateChecker {
   }
 
   #group(group: string): Map<number, Applied> {
-    let found = this.#applied.get(group);
-    if (found === undefined) {
-      found = new Map();
-      this.#applied.set(group, found);
-    }
-    return found;
+    return this.#applied.getOrInsertComputed(group, () => new Map());
   }
 }
 

@@ -31,7 +31,6 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { hexOf } from '../../base/hex.ts';
 import type { Crypto } from '../../ports/crypto.ts';
 import { type ByteString, fromText, toText } from '../../primitives/byte-string.ts';
 import { unescaped } from '../../primitives/record-keys.ts';
@@ -82,7 +81,7 @@ export function escaped(name: string): string {
   };
   if (typeof name !== 'string') refuse('must be a string');
   if (name === '') refuse('must not be empty');
-  if (!isWellFormed(name)) refuse('contains a lone surrogate');
+  if (!name.isWellFormed()) refuse('contains a lone surrogate');
   if (encoder.encode(name).length > nameBytesMax) refuse(`has more than ${nameBytesMax} bytes`);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what must not stay
   return name.replace(/[%/\u0000-\u001f\u007f]/g, (character) => {
@@ -93,8 +92,8 @@ export function escaped(name: string): string {
 /** The name itself if it is valid, or else a digest of it. */
 export function fittedName(name: string, crypto: Pick<Crypto, 'sha256'>): string {
   const isShort = name.length * 3 <= nameBytesMax || encoder.encode(name).length <= nameBytesMax;
-  if (isShort && isWellFormed(name)) return name;
-  return `sha256:${hexOf(crypto.sha256(encoder.encode(name)))}`;
+  if (isShort && name.isWellFormed()) return name;
+  return `sha256:${crypto.sha256(encoder.encode(name)).toHex()}`;
 }
 
 /** A name as commands carry it. @throws QuorateError `invalid-name` */
@@ -118,7 +117,7 @@ export function keyBytes(key: Key): Uint8Array {
       `a key must be a string or Uint8Array, not ${typeof key}`,
     );
   }
-  if (isWellFormed(key)) return encoder.encode(key);
+  if (key.isWellFormed()) return encoder.encode(key);
   throw new QuorateError('invalid-name', 'a key must not contain a lone surrogate', {
     details: { key },
   });
@@ -132,9 +131,4 @@ export function keyText(bytes: Uint8Array): string {
 /** Decodes UTF-8, and throws a TypeError if it is invalid. */
 export function strictText(bytes: Uint8Array): string {
   return strictDecoder.decode(bytes);
-}
-
-/** Whether the string has no lone surrogates, which UTF-8 cannot encode. */
-export function isWellFormed(text: string): boolean {
-  return !/[\uD800-\uDBFF](?![\uDC00-\uDFFF])|(?<![\uD800-\uDBFF])[\uDC00-\uDFFF]/.test(text);
 }

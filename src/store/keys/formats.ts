@@ -8,7 +8,7 @@ import { has } from '../../base/prototypes.ts';
 import { parseQuietly, quotable, shortened } from '../../base/quoting.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
-import { isWellFormed, strictText } from '../backends/key-layout.ts';
+import { strictText } from '../backends/key-layout.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import type { Json, Jsonified } from './jsonified.ts';
 import { warnAboutLostCollections } from './lost-collections.ts';
@@ -38,7 +38,7 @@ function textBytes(value: unknown): Uint8Array {
 }
 
 function checkedText(value: unknown): string {
-  if (typeof value === 'string' && isWellFormed(value)) return value;
+  if (typeof value === 'string' && value.isWellFormed()) return value;
   const given =
     typeof value === 'string'
       ? 'one with a lone surrogate'

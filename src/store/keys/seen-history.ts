@@ -23,9 +23,7 @@ const sharedBytesMin = 1_024;
 
 function checksumOf(value: Uint8Array): number {
   if (value.length < sharedBytesMin) return xxhash32Of(value);
-  const checksum = checksums.get(value) ?? xxhash32Of(value);
-  checksums.set(value, checksum);
-  return checksum;
+  return checksums.getOrInsertComputed(value, () => xxhash32Of(value));
 }
 
 export class SeenHistory {

@@ -44,14 +44,13 @@ export class LocalState {
     // A small backward step of the clock must not reopen the previous window with empty counts.
     if (known && nowMs < known.endsMs && nowMs >= known.endsMs - 2 * perMs) return known;
     this.#sweep(nowMs);
-    const stats = this.limiters.get(name) ?? {
+    const stats = this.limiters.getOrInsertComputed(name, () => ({
       inFlight: 0,
       reports: 0,
       late: 0,
       overflows: 0,
       warnedMs: undefined,
-    };
-    this.limiters.set(name, stats);
+    }));
     const endsMs = (Math.floor(nowMs / perMs) + 1) * perMs;
     const window = new LimitWindow(this.#core, { name, perMs, endsMs }, stats, this.#gate);
     this.#windows.set(id, window);

@@ -63,8 +63,10 @@ export class LockWatches {
   ): Promise<Turn> {
     return new Promise((resolve) => {
       if (signals.some(({ aborted }) => aborted)) return resolve('gone');
-      const watch = this.#watches.get(prefix) ?? new LockWatch(this.#client, prefix);
-      this.#watches.set(prefix, watch);
+      const watch = this.#watches.getOrInsertComputed(
+        prefix,
+        () => new LockWatch(this.#client, prefix),
+      );
       const settle: Waiter['settle'] = (turn) => {
         cancel();
         unlisten();

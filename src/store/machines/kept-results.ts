@@ -68,8 +68,7 @@ export class KeptResults {
     if (before !== undefined && --this.#shared.get(before.revision)!.keys === 0)
       this.#shared.delete(before.revision);
     if (stored === undefined) return;
-    const shared = this.#shared.get(stored.revision) ?? { keys: 0 };
-    this.#shared.set(stored.revision, shared);
+    const shared = this.#shared.getOrInsertComputed(stored.revision, () => ({ keys: 0 }));
     shared.keys++;
     if (!key.startsWith(folders.result)) shared.record = stored;
   }

@@ -47,8 +47,7 @@ export async function resultOf(
   const subject = `item "${id}" of queue "${name}"`;
   const deadline = new Deadline(core.client, options);
   const ofStore = watchesOf(core);
-  const watch = ofStore.get(queue) ?? new ResultWatch(context);
-  ofStore.set(queue, watch);
+  const watch = ofStore.getOrInsertComputed(queue, () => new ResultWatch(context));
   let waiter!: Waiter;
   const outcome = new Promise<Outcome>((resolve, reject) => {
     waiter = { id: wireId, resolve, reject };

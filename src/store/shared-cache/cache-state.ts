@@ -99,8 +99,7 @@ export class CacheState {
 
   /** Keeps the value at once, so that a pending set holds no memory beyond `bytesMax`. */
   set(about: Described, value: Uint8Array | Promise<Uint8Array>, limits: Limits): Promise<void> {
-    let settle!: (proof: string | undefined) => void;
-    const proof = new Promise<string | undefined>((resolve) => (settle = resolve));
+    const { promise: proof, resolve: settle } = Promise.withResolvers<string | undefined>();
     const replaced = this.entries.latest(about.key)?.stamp;
     const keep = (bytes: Uint8Array): number => this.#keep(about, bytes, proof);
     const kept = ArrayBuffer.isView(value) ? Promise.resolve(keep(value)) : value.then(keep);

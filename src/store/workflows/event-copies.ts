@@ -6,7 +6,6 @@
  * This file has the copies' format and their deletion; `event-copier.ts` writes them.
  */
 import { assert } from '../../base/assert.ts';
-import { base64Of } from '../../base/base64.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
@@ -66,7 +65,7 @@ export function encodeCopy({ event, start, ...rest }: Copy): Uint8Array {
     return jsonBytes({ ...fields, start: strictText(start) });
   } catch {
     // The payload is not UTF-8.
-    return jsonBytes({ ...fields, startBase64: base64Of(start) });
+    return jsonBytes({ ...fields, startBase64: start.toBase64() });
   }
 }
 

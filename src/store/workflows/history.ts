@@ -179,8 +179,7 @@ export class History {
 
   #add(branch: string, entry: string, step: Step): void {
     if (this.#reachedGroups.has(entry)) return;
-    const entries = this.#unreached.get(branch) ?? new Map<string, Step>();
-    this.#unreached.set(branch, entries);
+    const entries = this.#unreached.getOrInsertComputed(branch, () => new Map<string, Step>());
     const known = entries.get(entry);
     if (known === undefined || rankOf(step) > rankOf(known)) entries.set(entry, step);
   }

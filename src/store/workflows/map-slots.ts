@@ -77,8 +77,7 @@ function firstTextsOf(items: readonly unknown[]): string[] {
 function slotsByValue(seen: readonly string[], digests: readonly string[]): number[] {
   const free = new Map<string, number[]>();
   for (let slot = seen.length - 1; slot >= 0; slot--) {
-    const slots = free.get(seen[slot]!) ?? [];
-    free.set(seen[slot]!, slots);
+    const slots = free.getOrInsertComputed(seen[slot]!, () => []);
     slots.push(slot);
   }
   let unused = seen.length;

@@ -117,9 +117,7 @@ function patched(runner: StepRunner, name: string): Promise<unknown> {
     },
     start: (call) => commands.about(call, 'record a patch', recordPatch, { isPatched }),
   };
-  const answer = branch.patches.get(name) ?? runner.perform('patch', name, () => plan);
-  branch.patches.set(name, answer);
-  return answer;
+  return branch.patches.getOrInsertComputed(name, () => runner.perform('patch', name, () => plan));
 }
 
 async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> {

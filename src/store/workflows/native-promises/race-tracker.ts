@@ -137,8 +137,7 @@ function trackedThen(
   if (typeof onError === 'function') call.isHandled = true;
   if (typeof onValue === 'function' && isResolver(onValue)) {
     const { races, rejections, onRace } = call.tracker;
-    const race = races.get(onValue) ?? { size: 0, reject: onError };
-    races.set(onValue, race);
+    const race = races.getOrInsertComputed(onValue, () => ({ size: 0, reject: onError }));
     race.size++;
     race.endsOnFailure = race.reject === onError;
     const isFirst = race.size === 1 && call.wasResolved && call.tracker.lastGroup !== onError;
