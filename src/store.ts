@@ -48,14 +48,11 @@ import { idHash } from './store/keys/derived-ids.ts';
 import type { Held } from './store/locks/lock.ts';
 import { processHeap } from './store/machines/memory-warning.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
-import { lockScopes } from './store/runtime/lock-scopes.ts';
+import { handlerContext } from './store/runtime/handler-context.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
-import { runningWork } from './store/runtime/running-work.ts';
-import { runScopes } from './store/schedules/run-scopes.ts';
 import type { Store } from './store/store.ts';
 import { storeOn } from './store/store-on.ts';
 import type { StrictStore } from './store/strict-store.ts';
-import { callContexts } from './store/workflows/call-context.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { ClusterOptions } from './cluster/options.ts';
@@ -200,12 +197,7 @@ export type { StepOptions } from './store/workflows/step-policy.ts';
 
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
-lockScopes.storage = new AsyncLocalStorage();
-runScopes.storage = new AsyncLocalStorage();
-callContexts.storage = new AsyncLocalStorage();
-callContexts.bind = bindContext;
-callContexts.detached = bindContext((callback) => callback());
-runningWork.storage = new AsyncLocalStorage();
+handlerContext.install({ storage: new AsyncLocalStorage(), bind: bindContext });
 idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);

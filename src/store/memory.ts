@@ -13,8 +13,8 @@ import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
 import { type StoreOptions, storeOptionNames } from './backends/store-options.ts';
 import { drainMsOf } from './runtime/closing.ts';
+import { handlerContext } from './runtime/handler-context.ts';
 import { Store } from './store.ts';
-import { callContexts } from './workflows/call-context.ts';
 
 /** Options of `memoryStore()`. */
 export interface MemoryStoreOptions extends StoreOptions {
@@ -65,7 +65,7 @@ export class MemoryStore extends Store {
     checkOptions(given, memoryOptionNames, given?.strict === true);
     const { startAt = new Date(), ...options } = given;
     if (typeof startAt.getTime !== 'function') throw wrongValue('startAt', startAt, 'a Date');
-    const realTime = { after: afterRealMs, current: () => callContexts.current?.step };
+    const realTime = { after: afterRealMs, current: () => handlerContext.current.call?.step };
     return new MemoryStore(
       new MemoryCluster(new ManualClock(startAt.getTime(), nextTurn, realTime), given.logger),
       options,

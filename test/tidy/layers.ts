@@ -100,3 +100,35 @@ export function layerOf(path: string): string | undefined {
   if (parts[0] !== 'src') return undefined;
   return parts.length === 2 ? 'entry-points' : parts[1];
 }
+
+/**
+ * The folders of src/store/, each of which may import only earlier ones: the backends, the runtime, and then
+ * one for each feature. The files directly in src/store/ assemble them, and come last.
+ */
+export const storeLayers: readonly string[] = [
+  'backends',
+  'runtime',
+  'keys',
+  'counters',
+  'locks',
+  'topics',
+  'channels',
+  'local',
+  'shared-cache',
+  'machines',
+  'items',
+  'schedules',
+  'stored-schedules',
+  'workflows',
+  'compat',
+  'queues',
+  'metrics',
+  '.',
+];
+
+/** The folder of a file in src/store/; undefined for any other file. */
+export function storeLayerOf(path: string): string | undefined {
+  const parts = path.split('/');
+  if (layerOf(path) !== 'store') return undefined;
+  return parts.length === 3 ? '.' : parts[2];
+}

@@ -5,7 +5,12 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { programs } from '../../scripts/programs.mjs';
 import { isSource, readProject } from './project.ts';
-import { direction, outsideImports, systemsUseEntryPoints } from './rules/direction.ts';
+import {
+  direction,
+  outsideImports,
+  storeDirection,
+  systemsUseEntryPoints,
+} from './rules/direction.ts';
 import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-points.ts';
 import {
   assertionTexts,
@@ -40,6 +45,7 @@ it('loads the source and configuration files of the repository', () => {
 
 it.each([
   ['imports point downwards', direction],
+  ['imports point downwards within the store', storeDirection],
   ['only platform/ imports Node modules, and packages are declared', outsideImports],
   ['systems use only public entry points', systemsUseEntryPoints],
   ['pure layers use no clock, randomness, timer, promise or platform', purity],
@@ -62,13 +68,11 @@ it.each([
   expect(rule(project).join('\n')).toBe('');
 });
 
-it('queues build on workflows, and both on items; only the runner knows the promise tracker', () => {
+it('only the runner knows the promise tracker', () => {
   const importers = (folder: string, pattern: RegExp) =>
     [...project.files.keys()].filter(
       (path) => path.startsWith(folder) && pattern.test(readFileSync(`${root}/${path}`, 'utf8')),
     );
-  expect(importers('src/store/workflows/', /from '.*\/queues\//)).toEqual([]);
-  expect(importers('src/store/items/', /from '.*\/(queues|workflows)\//)).toEqual([]);
   expect(importers('src/store/', /from '.*\/native-promises\//)).toEqual([
     'src/store/workflows/step-runner.ts',
   ]);

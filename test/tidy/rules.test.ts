@@ -2,7 +2,12 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Manifest, Project } from './project.ts';
-import { direction, outsideImports, systemsUseEntryPoints } from './rules/direction.ts';
+import {
+  direction,
+  outsideImports,
+  storeDirection,
+  systemsUseEntryPoints,
+} from './rules/direction.ts';
 import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-points.ts';
 import {
   assertionTexts,
@@ -94,6 +99,27 @@ describe('the rule on import direction between layers', () => {
   it('rejects a folder that is not a known layer', () => {
     expect(direction(project({ 'src/attic/a.ts': '' }))).toEqual([
       'src/attic/a.ts:1 "attic" is not a known layer',
+    ]);
+  });
+});
+
+describe('the rule on import direction within the store', () => {
+  const found = (from: string, specifier: string, to: string) =>
+    storeDirection(importing(`src/store/${from}`, specifier, `src/store/${to}`));
+
+  it.each([
+    ['backends/etcd/a.ts', '../../runtime/b.ts', 'runtime/b.ts'],
+    ['runtime/a.ts', '../locks/b.ts', 'locks/b.ts'],
+    ['workflows/a.ts', '../queues/b.ts', 'queues/b.ts'],
+    ['queues/a.ts', '../b.ts', 'b.ts'],
+  ])('rejects %s importing %s', (from, specifier, to) => {
+    expect(found(from, specifier, to)).toEqual([expect.stringContaining('may not import')]);
+  });
+
+  it('allows earlier folders, and rejects an unknown one', () => {
+    expect(found('queues/a.ts', '../runtime/b.ts', 'runtime/b.ts')).toEqual([]);
+    expect(found('a.ts', './attic/b.ts', 'attic/b.ts')).toEqual([
+      'src/store/attic/b.ts:1 "attic" is not a known layer of the store',
     ]);
   });
 });

@@ -12,6 +12,7 @@ import { fromText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
 import { keyBytes, namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -187,7 +188,7 @@ export class Setting<Value, Given = Value> {
 
   #notify(listener: (value: Value) => void): void {
     try {
-      listener(this.#value);
+      handlerContext.leave(() => listener(this.#value));
     } catch (error) {
       this.#core.client.backend.logger.error(
         { err: error },

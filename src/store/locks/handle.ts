@@ -1,12 +1,14 @@
 /** `store.acquire()`: locks without a callback. A handle counts as a running handler until it is released. */
+
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptionsStrictly } from '../../base/known-options.ts';
 import { after } from '../../ports/sleep.ts';
 import type { Core } from '../runtime/core.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
-import { ownersOfHandle, whenDropped } from './handle-owner.ts';
+import type { Work } from '../runtime/work.ts';
 import { lockLost, runLockTask, type SemaphoreOptions, semaphoreOptionNames } from './lock.ts';
 import { acquireAll, type HeldLocks, lockKeysOf } from './lock-set.ts';
 
@@ -58,16 +60,16 @@ async function hold(
   const holdMs = options.holdMs ?? Number.POSITIVE_INFINITY;
   checkNumber('holdMs', holdMs, { min: 1 });
   const keys = lockKeysOf(names);
-  const owners = ownersOfHandle(core);
+  const owner = ownerOfHandle();
   const stopped = new CancelController();
   const unlisten = whenFired([options.signal], (reason) => stopped.fire(reason));
   const dropped = new CancelController();
-  const unwatch = whenDropped(owners, () => dropped.fire(undefined));
+  const unwatch = owner?.onDropped(() => dropped.fire(undefined));
   const subject = keys.join(', ');
   const locks = await traceLockWait(subject, () =>
     acquireAll(core, keys, { ...options, signal: stopped }),
   ).catch((error: unknown) => {
-    unwatch();
+    unwatch?.();
     unlisten();
     throw error;
   });
@@ -83,7 +85,7 @@ async function hold(
   );
   const release = async (): Promise<void> => {
     cancelTimer();
-    unwatch();
+    unwatch?.();
     unlisten();
     await locks.release();
     released.fire(undefined);
@@ -97,4 +99,20 @@ async function hold(
   if (expiry === undefined) onHeld({ ...held, release, [Symbol.asyncDispose]: dispose });
   else onTooLate(expiry);
   await new Promise((resolve) => released.subscribe(resolve));
+}
+
+/**
+ * The calling job, whose suspension must release the handle because it never reaches its `finally`. None in a
+ * step, whose callback is never suspended.
+ * @throws QuorateError `invalid-config` in a workflow, outside a step
+ */
+function ownerOfHandle(): Work | undefined {
+  const { work, call } = handlerContext.current;
+  const job = work?.job;
+  if (call?.step !== undefined) return undefined;
+  if (job?.init.isWorkflow !== true || !job.isRunning) return job;
+  throw new QuorateError(
+    'invalid-config',
+    'a workflow may call acquire() only inside a step, because a suspended run would never release the handle: move it into run.step(), or use lock()',
+  );
 }

@@ -10,7 +10,7 @@ import { Deadline } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
+import { inLockScope } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
@@ -95,7 +95,7 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release'>, Resul
     let result: Result;
     try {
       core.tasks.throwIfEnding();
-      result = await lockScopes.run(() => work(held));
+      result = await inLockScope(() => work(held));
     } finally {
       await held.release();
     }

@@ -15,10 +15,11 @@ import { namedKey, strictText } from '../backends/key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
-import { runningWork } from '../runtime/running-work.ts';
+import { handlerContext, runWork } from '../runtime/handler-context.ts';
+import { inLockScope } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
+import { Work } from '../runtime/work.ts';
 import { commitCompletion } from './completion.ts';
 import {
   acquire,
@@ -133,7 +134,8 @@ async function attempt(
     fencingToken: held.fencingToken,
     writes: buffer.root(),
   };
-  const value = await lockScopes.run(() => runningWork.run(() => work(run)));
+  const call = new Work({ name: key, clock: core.clock, job: handlerContext.current.work?.job });
+  const value = await inLockScope(() => runWork(call, () => work(run)));
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {
@@ -144,9 +146,9 @@ async function attempt(
       keepMs: wholeSeconds(keepMs),
       writes,
     };
-    return (await commitCompletion(core, held, completion))
-      ? (parseJson(strictText(bytes)) as Done)
-      : undefined;
+    if (!(await commitCompletion(core, held, completion))) return undefined;
+    call.succeeded(core.work);
+    return parseJson(strictText(bytes)) as Done;
   };
   try {
     if (typeof value === 'function' || typeof value === 'symbol') jsonBytes(value);

@@ -1,13 +1,13 @@
 /** Finds the handler that is calling a command. */
 import { warnOnce } from '../../base/warnings.ts';
 import type { Core } from '../runtime/core.ts';
-import { type KeyKeeper, runningWork, type Work } from '../runtime/running-work.ts';
-import { callContexts } from '../workflows/call-context.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
+import type { KeyKeeper, Work } from '../runtime/work.ts';
 import type { IdempotencyKey } from './idempotency.ts';
 
 /**
- * Makes the calling job the holder of a key that contains its id, or that of its step. The step's own success
- * does not end the key, because a retry of the run can start from that step.
+ * Makes the calling work a holder of the key. A step's own success does not end the key, because a retry of
+ * the run can start from that step.
  * @returns whether the caller is running work, whose commands may use the margin of a full store
  */
 export function noteCaller(
@@ -15,31 +15,43 @@ export function noteCaller(
   machine: KeyKeeper,
   key: IdempotencyKey | undefined,
 ): boolean {
-  const jobOfStep = callContexts.current?.step?.job;
-  const handler = runningWork.current;
-  const isWork = isRunning(jobOfStep) || isRunning(handler);
-  if (key === undefined) return isWork;
-  const job = jobOfStep ?? handler?.job;
-  const holders = job?.needs(key.text) ? [job] : runningWork.findById(core.work, key.text);
+  const { work } = handlerContext.current;
+  if (key === undefined) return work?.isRunning === true;
+  const holders = holdersOf(core, work, key.text);
   if (key.ttlMs === undefined)
     for (const holder of holders) {
-      key.holders.push(holder.init.name!);
+      key.holders.push(holder.init.name);
       holder.keepers ??= new Set();
       holder.keepers.add(machine);
     }
-  return isWork || holders.some(isRunning);
+  return holders.some(({ isRunning }) => isRunning);
+}
+
+/** A pool or a batcher makes a job's call outside that job's context, so a key also belongs to the job that it names. */
+function holdersOf(core: Core, caller: Work | undefined, key: string): Work[] {
+  const holders = new Set<Work>();
+  for (const work of [caller, caller?.job]) if (work?.mayRepeatCall) holders.add(work);
+  if (caller !== undefined && names(key, caller.job)) holders.add(caller.job);
+  else for (const job of core.work.filter((each) => names(key, each))) holders.add(job);
+  return [...holders];
+}
+
+const isAlphanumeric = (character = ''): boolean => /[a-z\d]/i.test(character);
+
+/** The id must be a whole word, or the job `1` would hold most keys of the requests that it runs beside. */
+function names(key: string, { init: { id }, stepPrefix, hasSucceeded }: Work): boolean {
+  if (id === undefined || hasSucceeded) return false;
+  for (let at = key.indexOf(id); at >= 0; at = key.indexOf(id, at + 1))
+    if (!isAlphanumeric(key[at - 1]) && !isAlphanumeric(key[at + id.length])) return true;
+  return stepPrefix !== undefined && key.includes(stepPrefix);
 }
 
 /** A workflow's code outside steps runs again on every resume. */
 export function warnIfReplayed(core: Core, command: string): void {
-  const handler = runningWork.current;
-  const isInWorkflow = handler?.init.isWorkflow === true && isRunning(handler);
-  if (!isInWorkflow || callContexts.current?.step !== undefined) return;
+  const { work, call } = handlerContext.current;
+  if (work?.init.isWorkflow !== true || !work.isRunning || call?.step !== undefined) return;
   warnOnce(
     `a workflow calls the command ${command} outside a step, so each resume repeats it: move it into run.step(), and pass the step's id as the idempotencyKey`,
     core.logger,
   );
 }
-
-/** An async context outlives its handler, as in a timer that the handler has started. */
-const isRunning = (work: Work | undefined): boolean => work?.init.isRunning() === true;

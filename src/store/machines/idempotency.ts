@@ -1,7 +1,7 @@
 /**
  * What an idempotency key does for one call, and how long its outcome is kept.
  *
- * A job can be retried days later, so a key with its id is *held*: it is stored for 30 days, and rewritten
+ * A job can be retried days later, so a key that it uses is *held*: it is stored for 30 days, and rewritten
  * with the usual lifetime once the job has succeeded (see `key-release.ts`).
  */
 

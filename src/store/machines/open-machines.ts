@@ -1,10 +1,10 @@
 /** The machines that a store has open. Handles of one name share a copy and a line of commands. */
 
-import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { isRejection } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { perStore } from '../runtime/per-store.ts';
-import { type KeyKeeper, runningWork } from '../runtime/running-work.ts';
+import type { KeyKeeper } from '../runtime/work.ts';
 import type { ChangeListener } from './change-listener.ts';
 import { Committer } from './committer.ts';
 import type { Copy } from './copy.ts';
@@ -45,8 +45,6 @@ export class OpenMachine implements KeyKeeper {
     this.live = new LiveQueries(tasks, this.follower);
     this.committer = new Committer(core, this.follower);
     const { prefix, closed } = this.follower;
-    runningWork.machineOpened();
-    whenFired([closed], () => runningWork.machineClosed());
     // Finishes a deletion whose process has crashed.
     removeDeletedData(core, prefix, { signal: closed }).catch((err: unknown) => {
       if (closed.aborted) return;

@@ -1,4 +1,5 @@
 /** The handle that `store.machine()` returns. */
+
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
@@ -15,6 +16,7 @@ import { Deadline, type Limits } from '../backends/calls/deadline.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { FieldReceiver } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -23,7 +25,6 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { callContexts } from '../workflows/call-context.ts';
 import { noteCaller, warnIfReplayed } from './caller.ts';
 import { ChangeListener } from './change-listener.ts';
 import { CommandCall, type CommandInit } from './command-call.ts';
@@ -197,7 +198,12 @@ export class StoreMachine<
     if (this.#closing !== undefined) return () => {};
     const { name, listeners } = this.#open;
     const stopped = new CancelController();
-    const own = new ChangeListener(this.#core, name, callContexts.bind(listener), stopped);
+    const own = new ChangeListener(
+      this.#core,
+      name,
+      handlerContext.leave(() => handlerContext.bind(listener)),
+      stopped,
+    );
     listeners.add(own);
     whenFired([this.#closed, stopped], () => {
       stopped.fire(undefined);
@@ -274,7 +280,7 @@ export class StoreMachine<
     const isOpening = command.run === this.#state.storeInitialValues;
     if (key === undefined && !isOpening) warnIfReplayed(this.#core, command.name);
     const holding = fenceOf(options.holding);
-    const handler = callContexts.bind(command.run as CommandInit['handler']);
+    const handler = handlerContext.bind(command.run as CommandInit['handler']);
     const value = command.schema === undefined ? given : checked(command.schema, given);
     const isChecking = command.schema !== undefined && value instanceof Promise;
     const input: [Uint8Array] = [isChecking ? noInput : encodeValue(value)];
@@ -319,7 +325,7 @@ export class StoreMachine<
     await (options.consistency === 'local'
       ? undefined
       : this.#core.startCall('plain', () => follower.catchUp({ signal, timeoutMs })));
-    const run = callContexts.bind(() => this.#ask(query, input, follower.latest!.copy));
+    const run = handlerContext.bind(() => this.#ask(query, input, follower.latest!.copy));
     const limits = { signal, closed: follower.closed, timeoutMs, endMs };
     return runInLane(this.#queryLane, clock, limits, run);
   }

@@ -9,7 +9,7 @@ import type { QueueContext } from '../items/queue-context.ts';
 import { jsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
-import type { Work } from '../runtime/running-work.ts';
+import type { Work } from '../runtime/work.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { postponeMsOf } from '../workflows/pause-times.ts';
 import { addCalls } from '../workflows/run-calls.ts';

@@ -22,10 +22,11 @@ import { type ItemRun, isPermanent } from '../items/item-run.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
-import { runningWork, type Work } from '../runtime/running-work.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
+import { latestLockScope } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
+import type { Work } from '../runtime/work.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
 import { lostHint } from '../workflows/lost-promises.ts';
@@ -80,7 +81,7 @@ export class ItemAttempt implements StepHost {
   readonly id: string;
   readonly claim: ClaimRef;
   readonly session: Session;
-  readonly scopesBefore = lockScopes.latest;
+  readonly scopesBefore = latestLockScope();
   aborted = false;
   payload: Uint8Array | undefined;
   /** The queue's total of cancelled items at this claim's last check. A change prompts another. */
@@ -145,14 +146,13 @@ export class ItemAttempt implements StepHost {
     return this.#handling.host === this ? this.#handling.steps : undefined;
   }
 
-  /** Never rejects. It stays pending if the handler suspends. `isCalledBy()` looks for its name. */
-  async runQuorateHandler(body: Uint8Array): Promise<void> {
+  /** Never rejects. It stays pending if the handler suspends. */
+  async run(body: Uint8Array): Promise<void> {
     this.payload = body;
     const { queue, format } = this.context;
     const { keptRuns, handler } = this.#owner;
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
     const handling = this.#handling;
-    lockScopes.handlers++;
     let outcome: Outcome | undefined;
     try {
       if (keptRuns.has(this.id) && (await keptRuns.resume(this, (kept) => this.#adopt(kept))))
@@ -163,7 +163,9 @@ export class ItemAttempt implements StepHost {
       if (this.#mayStart()) {
         this.#owner.listeners.onStarted?.(handling.info);
         const handle = () =>
-          runningWork.enter(handling.work, () => handler(value, handling.createRun(key)));
+          handlerContext.enter({ work: handling.work }, () =>
+            handler(value, handling.createRun(key)),
+          );
         const result = await (this.#span ? this.#span.enter(handle) : handle());
         const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
         outcome = { result, writes };
@@ -171,7 +173,7 @@ export class ItemAttempt implements StepHost {
     } catch (error) {
       outcome = { error };
     }
-    handling.work.hasSettled = true;
+    handling.work.settled();
     // If the run stayed in memory while it was suspended, a later attempt has taken it over.
     return handling.host.#settle(outcome);
   }
@@ -391,8 +393,6 @@ export class ItemAttempt implements StepHost {
     if (this.#ending !== undefined) return;
     this.#ending = ending;
     this.#stopped?.fire(undefined);
-    lockScopes.handlers--;
-    this.work.ended('ended');
     this.#owner.handlerEnded(this);
   }
 

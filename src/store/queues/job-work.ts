@@ -1,7 +1,7 @@
 /** Describes a call of a queue's handler to the machines that it calls. */
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { ownerOf } from '../../primitives/queue/notices.ts';
-import { Work } from '../runtime/running-work.ts';
+import { Work } from '../runtime/work.ts';
 import { runIdOf, type StepHost } from '../workflows/step-host.ts';
 
 export function jobWork(host: StepHost, isRunning: () => boolean): Work {
@@ -13,6 +13,7 @@ export function jobWork(host: StepHost, isRunning: () => boolean): Work {
   return new Work({
     id: isHook ? id.slice(id.indexOf(':') + 1) || id : id,
     name: `${queue}/${incarnationOf(claim.id, details) ?? claim.id}`,
+    clock: context.core.clock,
     isWorkflow: context.workflow !== undefined,
     isRunning,
   });

@@ -1,9 +1,9 @@
 /** Detects a handler that pushes its successor under its own id, which by default does nothing. */
+
 import { warnOnce } from '../../base/warnings.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
-import { isCalledBy } from '../runtime/async-stack.ts';
-import { callContexts } from '../workflows/call-context.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 
 /**
  * For `push()` and `pushMany()`. A producer's push without a delay is a harmless duplicate, but
@@ -25,5 +25,5 @@ export function warnAboutRunningId(
 }
 
 function isInHandler(): boolean {
-  return callContexts.current !== undefined || isCalledBy('runQuorateHandler');
+  return handlerContext.current.work?.isRunning === true;
 }

@@ -13,6 +13,7 @@ import { type Claimed, claimItems, whenRegularReady } from '../../primitives/que
 import { nameOfWire } from '../backends/key-layout.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
@@ -105,7 +106,11 @@ export class Worker implements AttemptOwner {
   }
 
   /** Resolves after the quit signal, once every attempt is reported. */
-  async run(): Promise<void> {
+  run(): Promise<void> {
+    return handlerContext.leave(() => this.#run());
+  }
+
+  async #run(): Promise<void> {
     const { core, name } = this.context;
     whenFired([this.#stop], (reason) => {
       for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason);
@@ -159,11 +164,6 @@ export class Worker implements AttemptOwner {
       this.#isolation = isolations.none;
     }
     this.#changed();
-  }
-
-  /** Only a frame on the stack of a workflow's handler: `locks/handle-owner.ts` looks for its name. */
-  async runQuorateWorkflow(attempt: ItemAttempt, body: Uint8Array): Promise<void> {
-    await attempt.runQuorateHandler(body);
   }
 
   #freeSlots(): number {
@@ -354,10 +354,7 @@ export class Worker implements AttemptOwner {
           'a queue item was running when its worker died; retrying it alone',
         );
       }
-      const body = blobs[details.blob]!;
-      void (this.context.workflow
-        ? this.runQuorateWorkflow(attempt, body)
-        : attempt.runQuorateHandler(body));
+      void attempt.run(blobs[details.blob]!);
     }
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;

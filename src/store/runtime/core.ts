@@ -10,9 +10,9 @@ import { ClaimFlushes } from './claim-flushes.ts';
 import { CommandGuard } from './command-guard.ts';
 import { Executor } from './executor.ts';
 import { type Operation, PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
-import { StoreWork } from './running-work.ts';
 import { SessionKeeper } from './session.ts';
 import { TaskTracker } from './task-tracker.ts';
+import { StoreWork } from './work.ts';
 
 export interface CoreOptions {
   readonly instance: string | (() => string);

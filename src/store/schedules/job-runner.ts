@@ -5,18 +5,20 @@
 
 import { backoffAfter } from '../../base/backoff.ts';
 import { describeError } from '../backends/calls/failures.ts';
+import { namedKey } from '../backends/key-layout.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
-import { runningWork } from '../runtime/running-work.ts';
+import { handlerContext, runWork } from '../runtime/handler-context.ts';
 import { traceScheduledRun } from '../runtime/tracing.ts';
+import { Work } from '../runtime/work.ts';
 import { DueTimes } from './due-times.ts';
 import { JobRecord } from './job-record.ts';
 import type { JobState, RunRecord } from './jobs.ts';
 import { LongRuns } from './long-runs.ts';
 import type { JobDefinition } from './options.ts';
 import { RunRequests } from './run-requests.ts';
-import { runScopes } from './run-scopes.ts';
+import { asOpenRun } from './run-waits.ts';
 
 type Attempt = NonNullable<JobState['running']>;
 
@@ -119,7 +121,7 @@ export class JobRunner {
     running: Attempt,
     startedAt: string,
   ): Promise<{ ok: true; completed: JobState } | { ok: false; error: string }> {
-    const { tasks, logger, claimFlushes } = this.#core;
+    const { tasks, logger, claimFlushes, clock } = this.#core;
     const { signal, fencingToken } = this.#held;
     const { name } = this.#job;
     const { time, attempt } = running;
@@ -135,11 +137,11 @@ export class JobRunner {
       if (claimFlushes.mayBeNeeded(fencingToken)) await claimFlushes.flush(fencingToken, [signal]);
       try {
         signal.throwIfAborted();
-        const writes = await this.#work(running);
-        return {
-          ok: true,
-          completed: await this.#record.finish(state, this.#ended(running, startedAt), writes),
-        };
+        const run = new Work({ name: `${namedKey('schedule', name)}/${time}`, clock });
+        const writes = await this.#work(running, run);
+        const completed = await this.#record.finish(state, this.#ended(running, startedAt), writes);
+        run.succeeded(this.#core.work);
+        return { ok: true, completed };
       } catch (err) {
         if (signal.aborted && !this.#held.lost) {
           await handBack();
@@ -157,7 +159,7 @@ export class JobRunner {
   }
 
   /** Calls the handler, and returns its writes. */
-  async #work(running: Attempt): Promise<EncodedWrites> {
+  async #work(running: Attempt, run: Work): Promise<EncodedWrites> {
     const { key, fencingToken } = this.#held;
     const { name, work, pushIds } = this.#job;
     const { time, attempt } = running;
@@ -171,13 +173,15 @@ export class JobRunner {
         pusher: { kind: 'schedule', name, logger: this.#core.logger },
       });
     const call = (signal: AbortSignal) =>
-      runningWork.run(() =>
+      runWork(run, () =>
         work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt }),
       );
     const unwatch = this.#longRuns.watch(time);
     try {
       await traceScheduledRun(name, running, () =>
-        runScopes.run(this.#job, () => this.#longRuns.limit(this.#held.signal, call)),
+        asOpenRun(this.#job, run, () =>
+          handlerContext.leave(() => this.#longRuns.limit(this.#held.signal, call)),
+        ),
       );
     } finally {
       unwatch();

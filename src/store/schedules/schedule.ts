@@ -19,7 +19,7 @@ import {
   type ScheduleOptions,
   scheduleOptionNames,
 } from './options.ts';
-import { runScopes } from './run-scopes.ts';
+import { startWaiting } from './run-waits.ts';
 import { Timetable } from './timetable.ts';
 
 /** How many schedules of each name are active on a store. */
@@ -92,7 +92,7 @@ export class Schedule {
    */
   stop(): Promise<void> {
     this.#ending.abort();
-    return runScopes.startWaiting(this.#job) ? this.#ended : Promise.resolve();
+    return startWaiting(this.#job) ? this.#ended : Promise.resolve();
   }
 
   async #leadOnce(key: string): Promise<never> {

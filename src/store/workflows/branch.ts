@@ -1,7 +1,7 @@
 /** A run's calls, and the tree of branches that `race()` and `map()` make them in. */
 import type { Step, StepRef } from '../../primitives/workflow/journal.ts';
 import { escaped } from '../backends/key-layout.ts';
-import type { LockScope } from '../runtime/lock-scopes.ts';
+import type { LockScope } from '../runtime/handler-context.ts';
 
 export type CallState =
   /** It is starting, or its callback or a command is running. */
@@ -97,7 +97,6 @@ export class Branch {
   readonly failures: Failure[] = [];
   /** The `order` of the latest failure after which it made another call. */
   caught = 0;
-  usesContext = false;
   /** The latest outcome that it or a descendant has had. */
   last: Step | undefined;
   /** Set when it has lost in this execution: the last lock scope that was opened before the race. */

@@ -5,9 +5,10 @@ import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { groupPath } from '../../primitives/workflow/step-record.ts';
 import { numberOf } from '../items/options.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
-import { callContexts, runBranch } from './call-context.ts';
+import { runBranch } from './call-context.ts';
 import { MapSlots } from './map-slots.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 
@@ -76,7 +77,7 @@ function runMap(
   };
   const hasRoom = (): boolean =>
     branches.length < items.length && running < concurrency && call.state === 'branching';
-  const fill = callContexts.bind((): void => {
+  const fill = handlerContext.bind((): void => {
     hasTurn = false;
     for (let started = 0; state.isRunning && hasRoom(); started++) {
       hasTurn = started === branchesPerTurn;

@@ -17,7 +17,7 @@ import {
   type Step,
 } from '../../primitives/workflow/step-record.ts';
 import { escaped } from '../backends/key-layout.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
+import { latestLockScope } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';
 import { markLost } from './lost-promises.ts';
@@ -53,7 +53,7 @@ class Race {
   readonly #runner: StepRunner;
   readonly #call: Call;
   readonly #path: string;
-  readonly #lastLockBefore = lockScopes.latest;
+  readonly #lastLockBefore = latestLockScope();
   readonly #branches = new Map<string, Branch>();
   /** What the function of each branch has returned. */
   readonly #returned = new Map<Branch, unknown>();

@@ -6,9 +6,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import { releasedLimits } from '../../primitives/workflow/journal.ts';
 import { isPermanent } from '../items/item-run.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Branch, Call } from './branch.ts';
-import { callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import { afterNestedGrace } from './nested-steps.ts';
 import type { OpenCalls } from './open-calls.ts';
@@ -29,7 +27,6 @@ const keptRecordsMin = 20;
 
 export interface Parts {
   readonly link: HostLink;
-  readonly root: Branch;
   readonly open: OpenCalls;
   readonly commands: StepCommands;
   readonly callbacks: StepCallbacks;
@@ -231,7 +228,6 @@ export class RunState {
 
   /** The run no longer stays in memory. */
   forget(): void {
-    if (this.keptEpoch !== undefined) callContexts.release(this.#parts.root);
     this.keptEpoch = undefined;
   }
 
@@ -283,7 +279,6 @@ export class RunState {
     const isKept = mayKeep && isCostly && open.enclosed.size === 0;
     if (isKept && !host.aborted) this.keptEpoch = records.header.epoch ?? host.claim.token;
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
-    lockScopes.hasSuspended = true;
     host.suspend(suspension);
     this.#finish();
   }
@@ -301,7 +296,7 @@ export class RunState {
   }
 
   #finish(): void {
-    const { open, root } = this.#parts;
+    const { open } = this.#parts;
     const phase = this.#phase;
     this.over.fire(undefined);
     this.#wake?.cancel();
@@ -309,8 +304,7 @@ export class RunState {
     for (const { locks } of open.enclosed)
       for (const lock of locks) lock.abandon(() => this.continued());
     open.enclosed.clear();
-    if (!this.#hasSettled) this.#host.work.ended('dropped');
-    if (this.keptEpoch === undefined) callContexts.release(root);
+    if (!this.#hasSettled) this.#host.work.dropped();
     if (phase.name !== 'closing') return;
     this.#phase = { name: 'ended' };
     for (const lock of phase.locks) lock.abandon(() => {});

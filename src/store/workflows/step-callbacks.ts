@@ -8,10 +8,10 @@ import { keyOf, type StepRef } from '../../primitives/workflow/step-record.ts';
 import { escaped } from '../backends/key-layout.ts';
 import type { StepRun } from '../items/item-run.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
-import type { Work } from '../runtime/running-work.ts';
 import type { Call } from './branch.ts';
-import { type CallContext, type ContextUser, callContexts } from './call-context.ts';
+import type { CallContext } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import { postponeMsOf } from './pause-times.ts';
 import { type HostLink, runIdOf } from './step-host.ts';
@@ -21,14 +21,12 @@ import type { StepRecords } from './step-records.ts';
 export type StepWork = (step: StepRun) => unknown;
 
 /** One attempt of a step. */
-export interface Attempt extends ContextUser {
+export interface Attempt {
   readonly call: Call;
   readonly number: number;
   readonly buffer: WriteBuffer;
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
-  /** Set when its callback starts. */
-  job?: Work;
   /** Set by `postpone()`. */
   postponeMs?: number;
   /** That may have been meant for another step. */
@@ -157,7 +155,6 @@ export class StepCallbacks {
       const settle = (settler: (outcome: unknown) => void, outcome: unknown): void => {
         cancelTimeout?.();
         endIo?.();
-        callContexts.release(attempt);
         if (attempt.cutOff === undefined)
           buffer.onWrite = shortLived(() => warnAbout(host.context, 'lateStepWrites'));
         if (this.#running.get(call) === running) this.#running.delete(call);
@@ -176,8 +173,6 @@ export class StepCallbacks {
         signal,
         stop: (why, reason) => {
           attempt.cutOff = why;
-          // The callback may go on, and its calls must not count as the handler's.
-          callContexts.retain(call.branch.root);
           settle(reject, reason);
           signal.abort(() => reason);
         },
@@ -195,7 +190,9 @@ export class StepCallbacks {
         arm();
         // Outside the step's context, or a virtual clock would take the step to be waiting for this timer.
         if (policy.isRenewable)
-          running.renew = shortLived(() => callContexts.run(attempt, { branch: call.branch }, arm));
+          running.renew = shortLived(() =>
+            handlerContext.extend({ call: { branch: call.branch } }, arm),
+          );
         host.keepClaim();
       }
       this.#onStart();
@@ -209,9 +206,8 @@ export class StepCallbacks {
           attempt: attempt.number,
           writes: buffer.root(),
         };
-        attempt.job = host.work;
-        const context = { branch: call.branch, step: attempt };
-        const outcome = callContexts.run(attempt, context, () => work(withSignal(given, signal)));
+        const context = { work: host.work, call: { branch: call.branch, step: attempt } };
+        const outcome = handlerContext.extend(context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(
           (value) => settle(resolve, value),
           (error: unknown) => settle(reject, error),

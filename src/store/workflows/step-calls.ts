@@ -202,7 +202,7 @@ export class StepCalls {
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
     const buffer = new WriteBuffer(this.#link.host.context.core);
     buffer.origin = shortLived(() => this.#originOf(call));
-    return { call, number, policy, buffer, usesContext: false };
+    return { call, number, policy, buffer };
   }
 
   async #fail(

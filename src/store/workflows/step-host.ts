@@ -7,8 +7,8 @@ import type { suspendItem } from '../../primitives/workflow/steps.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Origin } from '../keys/derived-ids.ts';
-import type { Work } from '../runtime/running-work.ts';
 import type { Session } from '../runtime/session.ts';
+import type { Work } from '../runtime/work.ts';
 
 /** What a suspended run waits for. */
 export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' | 'until'>;

@@ -12,9 +12,10 @@ import { nativeRequired } from '../../primitives/view.ts';
 import { journalLimits } from '../../primitives/workflow/journal.ts';
 import { isMarker, keyOf, type Step, type StepRef } from '../../primitives/workflow/step-record.ts';
 import { ownCauseOf } from '../backends/calls/failures.ts';
-import { lockScopes } from '../runtime/lock-scopes.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
+import { enclosingLocks } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
-import { type CallContext, callContexts } from './call-context.ts';
+import { type CallContext, currentCall } from './call-context.ts';
 import { drive } from './call-driver.ts';
 import type { Rest } from './call-moves.ts';
 import { isFatal } from './fatal-errors.ts';
@@ -110,7 +111,7 @@ export class StepRunner {
 
   /** The branch, and the step if any, in whose async context the caller runs. */
   get context(): CallContext {
-    const { current } = callContexts;
+    const current = currentCall();
     return current?.branch.root === this.root ? current : { branch: this.root };
   }
 
@@ -120,7 +121,7 @@ export class StepRunner {
 
   /** The locks that the handler holds around the caller. */
   get locks(): Call['locks'] {
-    return lockScopes.enclosing(this.#scopesBefore);
+    return enclosingLocks(this.#scopesBefore);
   }
 
   /**
@@ -200,7 +201,7 @@ export class StepRunner {
     const promise = new Promise((resolve, reject) => {
       const [key, isNested, beganAt] = [keyOf(ref), step !== undefined, this.#returned];
       // A later attempt starts from a timer, whose context is that of any other call.
-      const start = ref.kind === 'step' ? callContexts.bind(plan.start) : plan.start;
+      const start = ref.kind === 'step' ? handlerContext.bind(plan.start) : plan.start;
       const state = 'branching';
       call = {
         ref,

@@ -11,39 +11,44 @@ const attempt = (store: Store): Promise<string> =>
     (error) => error.code,
   );
 
-// Only the first of these runs before the process has called acquire().
-describe.each(['first', 'later'])('handlers that suspend with a handle (%s call)', () => {
-  it('release it, and take it again on replay', async () => {
-    const t = rig();
-    const handle = async (value: unknown, run: { sleep(name: string, ms: number): unknown }) => {
-      await t.sleep(1);
-      const held = await t.store.acquire(`${value}`);
-      try {
-        if (value === 'sleeps') await run.sleep('nap', 1_000);
-        else await t.sleep(100);
-        t.seen.push([value, held.signal.aborted]);
-      } finally {
-        await held.release();
-      }
-    };
-    await t.queue.pushMany([{ value: 'sleeps' }, { value: 'works' }]);
-    void t.queue.work(handle, { concurrency: 2 });
-    await t.pass(50);
-    // An application's functions can have any name.
-    const handleQueueItem = () => t.store.acquire('outside');
-    const handleWorkflowRun = () => handleQueueItem();
-    const outside = await handleWorkflowRun();
-    expect(await isFree(t.other, 'works')).toBe(false);
-    await t.pass(450);
-    expect(await isFree(t.other, 'sleeps')).toBe(true);
-    await t.pass(1_000);
-    expect(t.seen).toEqual([
-      ['works', false],
-      ['sleeps', false],
-    ]);
-    expect(outside.signal.aborted).toBe(false);
-  });
-});
+type Handler = (...args: never[]) => Promise<unknown>;
+/** Like a tracer's wrapper, which is on no stack of the handler. */
+const watched = <Given extends Handler>(handler: Given) =>
+  ((...args: never[]) =>
+    new Promise((resolve, reject) => void handler(...args).then(resolve, reject))) as Given;
+
+describe.each(['directly', 'behind a wrapper'])(
+  'handlers that suspend with a handle, %s',
+  (how) => {
+    it('release it, and take it again on replay', async () => {
+      const t = rig();
+      const handle = async (value: unknown, run: { sleep(name: string, ms: number): unknown }) => {
+        await t.sleep(1);
+        const held = await t.store.acquire(`${value}`);
+        try {
+          if (value === 'sleeps') await run.sleep('nap', 1_000);
+          else await t.sleep(100);
+          t.seen.push([value, held.signal.aborted]);
+        } finally {
+          await held.release();
+        }
+      };
+      await t.queue.pushMany([{ value: 'sleeps' }, { value: 'works' }]);
+      void t.queue.work(how === 'directly' ? handle : watched(handle), { concurrency: 2 });
+      await t.pass(50);
+      const outside = await t.store.acquire('outside');
+      expect(await isFree(t.other, 'works')).toBe(false);
+      await t.pass(450);
+      expect(await isFree(t.other, 'sleeps')).toBe(true);
+      await t.pass(1_000);
+      expect(t.seen).toEqual([
+        ['works', false],
+        ['sleeps', false],
+      ]);
+      expect(outside.signal.aborted).toBe(false);
+    });
+  },
+);
 
 describe('a handler that suspends while it waits for a handle', () => {
   type Wait = (handle: Promise<LockHandle>, nap: Promise<unknown>) => Promise<unknown>;

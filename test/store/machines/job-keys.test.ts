@@ -11,7 +11,7 @@ async function passClosed(t: ReturnType<typeof rig>, durationMs: number, ...more
 }
 const keysIn = (t: ReturnType<typeof rig>) => storedKeys(t.cluster, 'result');
 
-describe('a key with the id of running work', () => {
+describe('a key that running work uses', () => {
   it('outlasts a dead letter, and then lasts ten minutes from the success', async () => {
     const t = await bankRig();
     void t.queue.work(async (_, { id }) => {
@@ -22,7 +22,7 @@ describe('a key with the id of running work', () => {
     });
     await t.within(1_000, t.queue.push(1, { id: 'job' }));
     await passClosed(t, 29 * dayMs);
-    expect(keysIn(t)).toEqual(['add/refund:job']);
+    expect(keysIn(t)).toEqual(['add/other', 'add/refund:job']);
     const store = t.cluster.open();
     const { commands } = await store.machine('bank', bank);
     void store
@@ -31,7 +31,7 @@ describe('a key with the id of running work', () => {
     await t.within(1_000, store.queue('q').retry('job'));
     expect(await store.queue('q').result('job')).toBe(1);
     await passClosed(t, 9 * minuteMs, store);
-    expect(keysIn(t)).toHaveLength(1);
+    expect(keysIn(t)).toHaveLength(2);
     await t.pass(2 * minuteMs);
     expect([...keysIn(t), ...storedKeys(t.cluster, 'call')]).toEqual([]);
   });
@@ -101,6 +101,40 @@ describe('a key with the id of running work', () => {
       expect(keysIn(t)).toEqual([]);
     },
   );
+
+  it.each([
+    [
+      'scheduled run',
+      (store: Store, work: () => Promise<unknown>) => {
+        store.schedule('s', '* * * * *', work, { attempts: 1 });
+      },
+    ],
+    ['once()', (store: Store, work: () => Promise<unknown>) => store.once('o', work)],
+  ])('is held by a %s until it has succeeded', async (_, start) => {
+    for (const fails of [true, false]) {
+      const t = await bankRig();
+      const add = () => t.a.commands.add(undefined, { idempotencyKey: 'report' });
+      void outcomesOf([Promise.resolve(start(t.store, () => (fails ? add().then(fail) : add())))]);
+      await t.pass(minuteMs + 5_000);
+      expect(keysIn(t)).toEqual(['add/report']);
+      await passClosed(t, dayMs);
+      expect(keysIn(t)).toEqual(fails ? ['add/report'] : []);
+    }
+  });
+
+  it('is held for the rest of a failed Promise.all(), but not for a loop that the job has left', async () => {
+    const t = await bankRig();
+    const addAfter = (delayMs: number, idempotencyKey: string) =>
+      t.sleep(delayMs).then(() => t.a.commands.add(undefined, { idempotencyKey }));
+    void t.queue.work(() => {
+      void addAfter(11 * minuteMs, 'later');
+      return Promise.all([addAfter(5_000, 'refund'), Promise.reject(new PermanentError('down'))]);
+    });
+    await t.within(1_000, t.queue.push(1));
+    await t.pass(12 * minuteMs);
+    await passClosed(t, dayMs);
+    expect(keysIn(t)).toEqual(['add/refund']);
+  });
 
   it('is held by a job that calls the command inside once()', async () => {
     const t = await bankRig();

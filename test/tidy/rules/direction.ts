@@ -1,6 +1,6 @@
 /** Import rules: the order of the layers, and where external modules may be imported. */
 import { edgesOf } from '../graph.ts';
-import { layerOf, mayImport } from '../layers.ts';
+import { layerOf, mayImport, storeLayerOf, storeLayers } from '../layers.ts';
 import { isSource, isTest, type Project, syntaxOf } from '../project.ts';
 
 /** A layer may import only lower layers. */
@@ -18,6 +18,19 @@ export function direction(project: Project): string[] {
       if (other === layer || allowed.includes(other) || isSimEntryPoint) return [];
       return [`${path}:${line} ${layer} may not import ${other} (${to})`];
     });
+  });
+}
+
+/** A folder of src/store/ may import only earlier ones. */
+export function storeDirection(project: Project): string[] {
+  return [...project.files.keys()].filter(isSource).flatMap((path) => {
+    const layer = storeLayerOf(path);
+    if (layer === undefined) return [];
+    const rank = storeLayers.indexOf(layer);
+    if (rank < 0) return [`${path}:1 "${layer}" is not a known layer of the store`];
+    return edgesOf(project, path)
+      .filter(({ to }) => storeLayers.indexOf(storeLayerOf(to) ?? '') > rank)
+      .map(({ to, line }) => `${path}:${line} store/${layer} may not import ${to}`);
   });
 }
 

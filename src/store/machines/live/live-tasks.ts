@@ -1,7 +1,8 @@
 /** Runs a store's live queries and delivers their results in order, a short slice at a time. */
+
 import type { Clock } from '../../../ports/clock.ts';
 import { endOfTurn, nextSlice } from '../../../ports/sleep.ts';
-import { callContexts } from '../../workflows/call-context.ts';
+import { handlerContext } from '../../runtime/handler-context.ts';
 
 export interface LiveTask {
   /** Must not throw. */
@@ -30,7 +31,7 @@ export class LiveTasks {
     if (this.#isRunning) return;
     this.#isRunning = true;
     // Viewers share a run, so it must not see the async context of any of them.
-    void callContexts.detached(() => this.#run());
+    void handlerContext.detached(() => this.#run());
   }
 
   async #run(): Promise<void> {
