@@ -101,7 +101,6 @@ export {
   type ItemRun,
   type Jsonified,
   PermanentError,
-  type RunDetails,
   type StepRun,
 } from './store/items/item-run.ts';
 export type {

@@ -1,12 +1,12 @@
 /**
  * Enables V8's compile cache, which cuts startup time by a fifth. The cache
  * is in `NODE_COMPILE_CACHE`, or else `node-compile-cache` in the temporary directory. It is
- * skipped if that is not writable or if `NODE_DISABLE_COMPILE_CACHE=1`.
+ * skipped if that is not writable or if `NODE_DISABLE_COMPILE_CACHE=1`. Deno has none.
  */
 
 /** Call before loading the modules to cache. */
 export function useCodeCache(): void {
-  const { enableCompileCache } = nodeModule();
+  const { enableCompileCache } = process.getBuiltinModule('node:module');
   const { NODE_COMPILE_CACHE: chosen, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   if (enableCompileCache === undefined || chosen !== undefined || disabled !== undefined) return;
   const { join } = process.getBuiltinModule('node:path');
@@ -16,13 +16,8 @@ export function useCodeCache(): void {
 
 /** Flushes the cache now, because a long-running process may be killed before a clean exit. */
 export function writeCodeCache(): void {
-  const { flushCompileCache } = nodeModule();
+  const { flushCompileCache } = process.getBuiltinModule('node:module');
   flushCompileCache?.();
-}
-
-/** Deno has no compile cache. */
-function nodeModule(): Partial<typeof import('node:module')> {
-  return process.getBuiltinModule('node:module');
 }
 
 /**

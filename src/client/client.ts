@@ -8,7 +8,7 @@ import { parseAddress } from '../engine/peers/address.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
 import type { BackupAsked } from '../member/backup/backup-calls.ts';
 import { backupOptionNames } from '../member/backup/backups.ts';
-import { type LinkTls, linkSecurityProblems } from '../member/drivers/link-driver.ts';
+import { checkLinkSecurity, type LinkTls } from '../member/drivers/link-driver.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { Logger } from '../ports/logger.ts';
 import { ClientBackup } from './client-backup.ts';
@@ -70,11 +70,7 @@ export class Client implements ClientGroupHost {
       throw new QuorateError('invalid-config', 'at least one endpoint is required');
     for (const endpoint of endpoints) parseAddress(endpoint);
     const tls = options.tls || undefined;
-    const [problem] = linkSecurityProblems({ tls });
-    if (problem !== undefined) throw new QuorateError('invalid-config', problem);
-    // A cluster created by release 0.1 may still use an empty secret, so only warn: clients must
-    // match it.
-    for (const warning of linkSecurityProblems({ secret })) ports.logger.warn({}, warning);
+    checkLinkSecurity({ secret, tls });
     this.#ports = ports;
     this.#connection = new Connection({ ports, endpoints, secret, tls, memberNames });
     this.requests = new ClientRequests(ports, this.#connection, requestTimeoutMs);

@@ -127,8 +127,6 @@ export class Queries {
 /** Encodes a string as UTF-8, and returns bytes unchanged. */
 export function bytesOf(payload: Uint8Array | string): Uint8Array {
   if (typeof payload === 'string') return new TextEncoder().encode(payload);
-  // Release 0.1 accepted an array of byte values, so that must keep working.
-  if (Array.isArray(payload) && payload.every(Number.isInteger)) return Uint8Array.from(payload);
   checkBytes('a non-string payload', payload);
   return payload;
 }

@@ -71,8 +71,6 @@ export interface KvOptions {
    * times that retention across restarts, and clears the alarms of departed members. Default false.
    */
   readonly compactEarly?: boolean | undefined;
-  /** @deprecated Has no effect. Default false. */
-  readonly followerCommit?: boolean | undefined;
   readonly token?: TokenOptions | undefined;
   /** Verifies passwords imported from etcd. Without it, those users need new passwords. */
   readonly bcrypt?: Bcrypt | undefined;

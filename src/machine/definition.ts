@@ -52,9 +52,8 @@ export interface MachineInit<
   readonly migrate?: (before: StateOf<Before>, state: StateOf<Shape>) => void;
   /**
    * Whether plain values (non-collection fields) start with the previous version's value of the
-   * same name before `migrate` runs. With `false` they start with their initial value, as in
-   * Quorate 0.1. Default `true`, with a warning if `migrate` modifies such a value. Does not affect
-   * a migration that has already run.
+   * same name before `migrate` runs. With `false` they start with their initial value.
+   * Default `true`. Does not affect a migration that has already run.
    */
   readonly prefill?: boolean;
   /** Commands whose input differs from that of the previous version. Default: none. */
@@ -107,7 +106,7 @@ export class MachineDefinition<
   readonly queries: DefinitionFacts['queries'];
   readonly from: DefinitionFacts | undefined;
   readonly migrate: DefinitionFacts['migrate'];
-  readonly prefill: boolean | undefined;
+  readonly prefill: boolean;
   readonly changesKeptMax: number;
   readonly onDisk: boolean;
   /** @internal */
@@ -152,7 +151,7 @@ export class MachineDefinition<
     }
     this.from = from;
     this.migrate = migrate as DefinitionFacts['migrate'];
-    this.prefill = typeof init.prefill === 'boolean' ? init.prefill : undefined;
+    this.prefill = init.prefill ?? true;
     this.changesKeptMax = init.changesKeptMax ?? changesKeptMaxDefault;
     this.isStrict = init.strict === true;
     this.retired = [...(init.retired || [])];

@@ -16,11 +16,6 @@ export interface MigrationTarget {
 /** Creates a version's initial state on top of the previous version's. */
 export type MakeState = (definition: DefinitionFacts, before: MachineState) => MachineState;
 
-interface MigrationHooks {
-  readonly make: MakeState;
-  readonly prefillModified: (version: number, field: string) => void;
-}
-
 /**
  * The next version to activate on the way from `active` to `latest`. The log entry records the
  * `prefill` setting, so that editing the definition never changes a replay. One entry can therefore
@@ -33,7 +28,7 @@ export function nextTarget(
 ): Required<MigrationTarget> {
   const steps = chain.filter(({ version }) => version > active && version <= latest).reverse();
   const keepsPlain = steps[0]?.prefill ?? true;
-  const other = steps.findIndex(({ prefill = true }) => prefill !== keepsPlain);
+  const other = steps.findIndex(({ prefill }) => prefill !== keepsPlain);
   return { version: other < 0 ? latest : steps[other - 1]!.version, keepsPlain };
 }
 
@@ -42,7 +37,7 @@ export function migrated(
   before: MachineState,
   { chain }: DefinitionFacts,
   { version, keepsPlain = false }: MigrationTarget,
-  { make, prefillModified }: MigrationHooks,
+  make: MakeState,
 ): MachineState {
   const steps = chain.filter(
     (each) => each.version > before.definition.version && each.version <= version,
@@ -56,9 +51,6 @@ export function migrated(
       const { code, message } = refusalFrom(error);
       const text = `the migration to version ${next.version} failed: ${message}`;
       throw new Refusal(code, text, { cause: error });
-    }
-    if (keepsPlain && next.prefill === undefined && next.migrate !== undefined) {
-      for (const field of state.modifiedPlain(old)) prefillModified(next.version, field);
     }
     return state;
   }, before);

@@ -67,8 +67,7 @@ export interface DefinitionFacts {
   readonly commands: ReadonlyMap<string, DefinedCommand>;
   readonly queries: ReadonlyMap<string, (state: unknown, input: unknown) => unknown>;
   readonly migrate: ((before: unknown, state: unknown) => void) | undefined;
-  /** The `prefill` option, or undefined if the definition does not set it. */
-  readonly prefill: boolean | undefined;
+  readonly prefill: boolean;
   readonly changesKeptMax: number;
   /** Whether the state is stored on disk. */
   readonly onDisk: boolean;

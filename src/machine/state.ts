@@ -126,22 +126,6 @@ export class MachineState {
     this.#setPlain();
   }
 
-  /**
-   * The names of the values that {@link takeOverPlain} copied and that have been modified since.
-   */
-  modifiedPlain(before: MachineState): string[] {
-    return this.#plainNames.filter((name, i) => {
-      if (!before.#plainNames.includes(name)) return false;
-      try {
-        return !equalBytes(this.#plain[i]!, encodeValue(this.forCommands[name]));
-      } catch {
-        // The value cannot be encoded. A later migration step may still drop it. If not,
-        // `keepPlain` reports the error.
-        return true;
-      }
-    });
-  }
-
   /** Commits a command's changes to non-collection fields. @throws as {@link encodeValue} */
   keepPlain(): readonly Change[] {
     if (this.#plainNames.length === 0) return unchanged;

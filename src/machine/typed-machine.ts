@@ -40,10 +40,10 @@ import { type MigrationTarget, migrated } from './migration.ts';
 import { decodeOutcome, encodeOutcome } from './outcome-wire.ts';
 import { partsOf } from './part-metadata.ts';
 import { Refusal } from './refusal.ts';
+import { commandSkipper } from './removed-commands.ts';
 import type { DefinitionFacts, StateShape } from './shape.ts';
 import { MachineState } from './state.ts';
 import { StoredState } from './stored-state.ts';
-import { UpgradeWarnings } from './upgrade-warnings.ts';
 import { addHash, entryHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { VersionRecord } from './version-record.ts';
@@ -88,7 +88,7 @@ export class TypedMachine<
   readonly #seed: number;
   readonly #journal = new Journal();
   readonly #versions = new VersionRecord();
-  readonly #warnings: UpgradeWarnings;
+  readonly #skipsCommand: (command: string) => boolean;
   #state: MachineState;
   #lastIndex = 0;
   /** Used by the engine if the state is stored on disk. */
@@ -102,7 +102,7 @@ export class TypedMachine<
     definition: DefinitionFacts,
     { name = '', store, logger, isLegacy }: TypedMachineOptions,
   ) {
-    this.#warnings = new UpgradeWarnings(name, logger, isLegacy);
+    this.#skipsCommand = commandSkipper(name, logger, isLegacy);
     this.definition = definition;
     this.history = new ChangeHistory(definition.changesKeptMax);
     this.#seed = textHash(name);
@@ -347,8 +347,7 @@ export class TypedMachine<
   };
 
   #migrated(target: MigrationTarget): MachineState {
-    const hooks = { make: this.#make, prefillModified: this.#warnings.prefillModified };
-    return migrated(this.#state, this.definition, target, hooks);
+    return migrated(this.#state, this.definition, target, this.#make);
   }
 
   /** Returns whether this was the last frame. */
@@ -385,7 +384,7 @@ export class TypedMachine<
       entry,
       command,
       { active: versions.active, context },
-      this.#warnings.skipsCommand,
+      this.#skipsCommand,
     );
     if (refusal !== undefined) return { ok: false, error: refusal };
     const scope = new CommandScope(this.#seed, context);

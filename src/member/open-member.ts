@@ -10,10 +10,9 @@ import type { Ports } from '../ports/ports.ts';
 import { settled } from '../ports/settled.ts';
 import type { Address } from '../ports/streams.ts';
 import { advertisedAddress } from './cluster/advertised.ts';
-import { LinkDriver, linkSecurityProblems } from './drivers/link-driver.ts';
+import { checkLinkSecurity, LinkDriver } from './drivers/link-driver.ts';
 import { Member } from './member.ts';
 import type { MemberOptions } from './options.ts';
-import { guessableSecret } from './secrets.ts';
 import type { Tuning } from './startup-options.ts';
 import { credentialFiles } from './tls/credential-files.ts';
 
@@ -34,17 +33,7 @@ export async function openMemberOn(
       'a member needs a `name` that is unique and stable across restarts',
     );
   }
-  const guessable = guessableSecret(options.secret);
-  if (guessable !== undefined) (options.logger ?? ports.logger).warn({}, guessable);
-  for (const problem of linkSecurityProblems(options)) {
-    // For a cluster from release 0.1, only warn: all peers must agree on these options, so they
-    // cannot be fixed one member at a time.
-    if (tuning.isLegacy?.() !== true) throw new QuorateError('invalid-config', problem);
-    (options.logger ?? ports.logger).warn(
-      {},
-      `${problem}: fix it and restart all members together`,
-    );
-  }
+  checkLinkSecurity(options);
   // Rejects wrong paths before the directory is locked.
   credentialFiles(ports, options.tls?.credentials);
   await settled((done) => ports.disk.makeDirectory('', done));

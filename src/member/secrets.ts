@@ -8,10 +8,12 @@ const secretsMax = 8;
 
 /** Secrets are never part of the message. @throws QuorateError `invalid-config` */
 export function checkSecrets(secret: unknown): void {
-  if (!Array.isArray(secret)) return;
-  const wrong = secret.findIndex((each) => typeof each !== 'string' || each === '');
-  if (wrong < 0 && secret.length > 0 && secret.length <= secretsMax) return;
-  const problem = wrong < 0 ? `it has ${secret.length}` : `entry ${wrong} is empty or not a string`;
+  if (secret === undefined) return;
+  const list: unknown[] = Array.isArray(secret) ? secret : [secret];
+  const wrong = list.findIndex((each) => typeof each !== 'string' || each === '');
+  if (wrong < 0 && list.length > 0 && list.length <= secretsMax) return;
+  const subject = Array.isArray(secret) ? `entry ${wrong}` : 'it';
+  const problem = wrong < 0 ? `it has ${list.length}` : `${subject} is empty or not a string`;
   const text = `\`secret\` must be a string or a list of 1 to ${secretsMax} strings, but ${problem}`;
   throw new QuorateError('invalid-config', text, { details: { setting: 'secret' } });
 }
@@ -29,13 +31,4 @@ export function macsOf(
     const key = new TextEncoder().encode(each);
     return (bytes) => crypto.hmacSha256(key, bytes);
   });
-}
-
-/** Describes a `secret` that is no text, and so would become a word that anyone can guess. */
-export function guessableSecret(secret: unknown): string | undefined {
-  const isObject = typeof secret === 'object' && secret !== null && !Array.isArray(secret);
-  const text = isObject && !('toString' in secret) ? '[object Object]' : String(secret);
-  const isWord = secret === null || typeof secret === 'boolean' || Number.isNaN(secret);
-  if (!isWord && !(isObject && /^\[object \w+\]$/.test(text))) return undefined;
-  return `\`secret\` is not text, so the password would be "${text}": set it to a long random text, or leave it out`;
 }

@@ -35,6 +35,4 @@ export interface Clock {
    * in the current turn, so do not use it to wait for I/O or for other callbacks.
    */
   nextSlice(callback: () => void): void;
-  /** @deprecated Never called. */
-  idleMs?(): number | undefined;
 }

@@ -188,8 +188,6 @@ export interface Stream {
   readonly protocol: string | null;
   /** Bytes that were written and have not yet been handed to the system. */
   readonly bufferedBytes: number;
-  /** @deprecated Never set. */
-  readonly holdsBuffers?: boolean;
   /** Sets the event handlers. Call it once, in the callback that provided the stream. */
   subscribe(events: StreamEvents): void;
   /**

@@ -1,7 +1,7 @@
 /** Clients of a cluster that uses mutual TLS. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { type ConnectOptions, connect, readAccess } from '../../src/client.ts';
 import { type Logger, openMember, type TestCluster, testCluster } from '../../src/index.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
@@ -79,9 +79,7 @@ test('a client with a trusted certificate connects, also when it is loaded from 
   const secretFile = path.join(directory.path, 'secret');
   writeFileSync(secretFile, '\ufeff\r\n');
   const access = await readAccess({ secretFile });
-  const warn = vi.fn();
-  clientOf(solo, { ...access, logger: { ...silent, warn } });
-  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('`secret` must not be empty'));
+  expect(() => clientOf(solo, access)).toThrow('it is empty');
 });
 
 test('rejects untrusted certificates on either side, and clients without TLS', async () => {

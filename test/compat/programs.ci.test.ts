@@ -40,23 +40,17 @@ async function writtenBy(context: TestContext, release: Release, more: object = 
   return { open, warnings, logger };
 }
 
-test('a 0.1 data directory opens with warnings despite an empty secret and a logged command that the machine no longer defines', async (context) => {
+test('a 0.1 data directory with an empty secret opens with a real one, despite a logged command that the machine no longer defines', async (context) => {
   const { open, warnings, logger } = await writtenBy(context, 'b2e5ee1', { secret: '', tls: {} });
   for (const expected of [2, 3]) {
     warnings.length = 0;
-    const member = await open();
+    const member = await open({ secret: 'shared', tls: undefined });
     await (await member.group('counter', counter)).readIndex();
-    for (const text of [
-      '`secret` must not be empty',
-      'requires `credentials`',
-      'the command `ping`',
-    ]) {
-      expect(warnings.filter((warning) => warning.includes(text))).toHaveLength(1);
-    }
+    expect(warnings.filter((warning) => warning.includes('the command `ping`'))).toHaveLength(1);
     const endpoints = [`127.0.0.1:${member.address.port}`];
     const client = connect({
       endpoints,
-      secret: '',
+      secret: 'shared',
       logger,
       machines: { counter },
       requestTimeoutMs: 60_000,
@@ -83,12 +77,8 @@ test('a member with `secret: [new, old]` joins a member of an earlier release th
   expect(member.members().map(({ name }) => name)).toEqual(['a', 'b']);
 });
 
-test('a data directory newer than 0.1 rejects an empty secret, and a machine that no longer defines a logged command', async (context) => {
+test('a data directory newer than 0.1 rejects a machine that no longer defines a logged command', async (context) => {
   const { open } = await writtenBy(context, '350120c', { secret: 'shared' });
-  await expect(open({ secret: '' })).rejects.toThrow('`secret` must not be empty');
-  await expect(open({ secret: '', dataDir: setUp().dataDir })).rejects.toThrow(
-    '`secret` must not be empty',
-  );
   const read = (await open()).group('counter', counter).then((group) => group.readIndex());
   await expect(read).rejects.toMatchObject({ code: 'wrong-machine' });
 });

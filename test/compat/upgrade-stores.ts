@@ -109,7 +109,6 @@ export async function replayStoreLog(context: TestContext, release: Release) {
 /** A follower of release 0.4 commits its own writes, under a leader of that release and a current one. */
 export async function mixWithFollowerCommit(context: TestContext) {
   const { stores, open } = await startReleased(context, 'a8fd7da8', {
-    followerCommit: true,
     settings: { spreadLeadersMs: Number.POSITIVE_INFINITY },
   });
   await stores[2]!.close();

@@ -43,14 +43,6 @@ it('the link checker detects a missing file or anchor', () => {
 });
 
 it('links every guide from the README', () => {
-  const isRedirect = (path: string) => pages.get(path)!.startsWith('# Moved\n');
-  const guides = [...pages.keys()].filter((path) => /^docs\/.*\//.test(path) && !isRedirect(path));
+  const guides = [...pages.keys()].filter((path) => path.startsWith('docs/'));
   expect(guides.filter((path) => !pages.get('README.md')!.includes(`(${path})`))).toEqual([]);
-});
-
-it('keeps the paths that released docstrings name, and no other page outside the folders', () => {
-  const paths = [...pages.keys()].filter((path) => posix.dirname(path) === 'docs');
-  expect(paths.sort()).toEqual(
-    ['backup', 'metrics', 'monitoring', 'operate'].map((name) => `docs/${name}.md`),
-  );
 });

@@ -1,8 +1,7 @@
-/** Pre-filling of plain values before `migrate`: the opt-out, the warning, and replay. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+/** Pre-filling of plain values before `migrate`: the opt-out, and replay. */
+import { expect, onTestFinished, test } from 'vitest';
 import { machine, testCluster } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
-import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
 import { Driven } from './manual-driver.ts';
 
@@ -32,23 +31,21 @@ function next(from: typeof first, choice: { prefill?: boolean }): typeof first {
 }
 
 async function migrate(to: typeof first) {
-  const warn = vi.fn();
-  const cluster = await testCluster({ members: 1, options: { logger: { ...silentLogger, warn } } });
+  const cluster = await testCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const [old] = await cluster.group('sums', first);
   await old!.commands.add(100);
   const group = await (await cluster.restart(0)).group('sums', to);
   await until('the migration', () => group.machine.activeVersion === to.version);
-  const warned = warn.mock.calls.flatMap(([{ field }]) => field ?? []);
-  return { total: await group.queries.total(), warned };
+  return { total: await group.queries.total() };
 }
 
 test.each([
-  [{}, { total: 200, warned: ['total'] }],
-  [{ prefill: true }, { total: 200, warned: [] }],
-  [{ prefill: false }, { total: 100, warned: [] }],
+  [{}, { total: 200 }],
+  [{ prefill: true }, { total: 200 }],
+  [{ prefill: false }, { total: 100 }],
 ])(
-  "migrate() starts from the previous version's values unless `prefill` is false, and changing one logs a warning if `prefill` is unset: %j",
+  "migrate() starts from the previous version's values unless `prefill` is false: %j",
   async (choice, expected) => {
     expect(await migrate(next(first, choice))).toEqual(expected);
   },
@@ -56,7 +53,7 @@ test.each([
 
 test("each migration uses its own version's `prefill` option when an upgrade spans several machine versions", async () => {
   const fourth = [false, true, false].reduce((from, prefill) => next(from, { prefill }), first);
-  expect(await migrate(fourth)).toEqual({ total: 200, warned: [] });
+  expect(await migrate(fourth)).toEqual({ total: 200 });
 });
 
 test.each([true, false])(

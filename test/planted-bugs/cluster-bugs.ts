@@ -70,7 +70,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
   recoveryBug('flush without reporting lost writes', 48, {
-    module: 'store/runtime/unflushed-writes',
+    module: 'store/backends/calls/unflushed-writes',
     find: 'return lost > after;',
     replace: 'return false;',
   }),

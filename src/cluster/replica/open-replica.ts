@@ -4,9 +4,8 @@ import { CancelController, type CancelSignal, whenFired } from '../../base/cance
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { isLoopback, parseAddress } from '../../engine/peers/address.ts';
-import { linkSecurityProblems } from '../../member/drivers/link-driver.ts';
+import { checkLinkSecurity } from '../../member/drivers/link-driver.ts';
 import type { Member } from '../../member/member.ts';
-import { guessableSecret } from '../../member/secrets.ts';
 import type { Tuning } from '../../member/startup-options.ts';
 import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../../ports/bucket.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -53,8 +52,7 @@ async function replicaInit(
   parts: ReplicaParts,
 ): Promise<ReplicaInit> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
-  const problem = guessableSecret(options.secret) ?? linkSecurityProblems(options)[0];
-  if (problem !== undefined) throw new QuorateError('invalid-config', problem);
+  checkLinkSecurity(options);
   if (options.name !== undefined && (typeof options.name !== 'string' || options.name === ''))
     throw wrongValue('name', options.name, 'non-empty text, or left out');
   const { logger = ports.logger } = options;

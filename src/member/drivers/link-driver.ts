@@ -8,6 +8,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
+import { invalid } from '../../base/invalid.ts';
 import { parseAddress } from '../../engine/peers/address.ts';
 import type { LinkId } from '../../engine/peers/link.ts';
 import { LogThrottle } from '../../engine/peers/log-throttle.ts';
@@ -43,24 +44,16 @@ export interface LinkTls {
   readonly dialedName: 'host' | 'member';
 }
 
-/**
- * Describes each option that is set but provides no protection, such as an empty secret.
- * @throws QuorateError `invalid-config` for an invalid list of secrets
- */
-export function linkSecurityProblems({
+/** @throws QuorateError `invalid-config` */
+export function checkLinkSecurity({
   secret,
   tls,
 }: {
   readonly secret?: string | readonly string[] | undefined;
   readonly tls?: LinkTls | undefined;
-}): string[] {
+}): void {
   checkSecrets(secret);
-  const problems: string[] = [];
-  if (secret === '') problems.push('`secret` must not be empty');
-  if (tls !== undefined && tls?.credentials === undefined) {
-    problems.push('`tls` requires `credentials`');
-  }
-  return problems;
+  if (tls && tls.credentials === undefined) throw invalid('`tls` requires `credentials`');
 }
 
 export interface LinkDriverSettings {

@@ -1,5 +1,6 @@
-/** etcd's `--feature-gates`. The gates have no effect here, but unknown names are reported. */
+/** etcd's `--feature-gates`. The gates have no effect here, but unknown names are rejected. */
 
+import { invalid } from '../../base/invalid.ts';
 import type { Flags } from './flag-texts.ts';
 
 /** The gates of etcd 3.6 and 3.7. */
@@ -17,15 +18,10 @@ const known: ReadonlySet<string> = new Set([
   'TxnModeWriteWithSharedBuffer',
 ]);
 
-/**
- * Warns about invalid gates. etcd rejects them, but release 0.1 accepted them, so they must not
- * fail.
- */
-export function featureGateWarnings(flags: Flags): string[] {
-  return flags.list('feature-gates').flatMap((gate) => {
-    const problem = problemOf(gate);
-    return problem === undefined ? [] : [`--feature-gates: ${problem}`];
-  });
+/** @throws QuorateError `invalid-config` */
+export function checkFeatureGates(flags: Flags): void {
+  const problem = flags.list('feature-gates').map(problemOf).find(Boolean);
+  if (problem !== undefined) throw invalid(`--feature-gates: ${problem}`);
 }
 
 function problemOf(gate: string): string | undefined {

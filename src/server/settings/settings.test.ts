@@ -305,8 +305,8 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     [['--feature-gates=AllAlpha=true,Nope=true'], 'unrecognized feature gate: Nope'],
     [['--feature-gates=LeaseCheckpoint'], 'missing bool value for LeaseCheckpoint'],
     [['--feature-gates=LeaseCheckpoint=on'], 'invalid value of LeaseCheckpoint=on'],
-  ])('accepts the server flags %j with a warning', async (args, message) => {
-    expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
+  ])('rejects the server flags %j', async (args, message) => {
+    await expect(read(args)).rejects.toThrow(message);
   });
 
   test('accepts both names of formerly experimental flags', async () => {

@@ -8,7 +8,7 @@ import { invalid } from '../../base/invalid.ts';
 import { type Endpoint, parseClientUrls, parseUrls } from '../../etcd/urls.ts';
 import type { TlsProtocol } from '../../ports/streams.ts';
 import { type ClusterSettings, clusterSettings } from './cluster-settings.ts';
-import { featureGateWarnings } from './feature-gates.ts';
+import { checkFeatureGates } from './feature-gates.ts';
 import type { FlagName } from './flag-table.ts';
 import { Flags } from './flag-texts.ts';
 import { type FlagSources, givenFlags } from './given-flags.ts';
@@ -106,7 +106,8 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
   const isThere = (await sources.holdsMember?.(dataDir)) === true;
   flags.refuse(isThere);
   checkDeprecation(flags.text('v2-deprecation'));
-  const warnings = [...given.warnings, ...featureGateWarnings(flags)];
+  checkFeatureGates(flags);
+  const warnings = [...given.warnings];
   const listenPeer = parseUrls(flags.list('listen-peer-urls'), 'listen-peer-urls');
   if (listenPeer.length === 0) throw invalid('listen-peer-urls: at least one URL is required');
   const heartbeatIntervalMs = flags.integer('heartbeat-interval', { least: 1 });

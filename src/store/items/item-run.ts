@@ -22,9 +22,6 @@ export interface StepRun {
   postpone(delayMs: number): void;
 }
 
-/** A worker always sets these. They are optional in {@link ItemRun}, so that a test's own run may omit them. */
-export type RunDetails = Required<Pick<ItemRun, 'attemptsMax' | 'pushedAt'>>;
-
 /** What a queue handler receives besides the payload. */
 export interface ItemRun extends Run {
   /** The id that `push()` returned. It is the same on every attempt. */
@@ -34,9 +31,9 @@ export interface ItemRun extends Run {
   /** 1 for the first attempt. */
   readonly attempt: number;
   /** How many attempts the item has: its own `attempts`, or else the queue's. May be Infinity. */
-  readonly attemptsMax?: number;
+  readonly attemptsMax: number;
   /** When the item was pushed, derived from cluster time and this process's clock. Undefined on plain etcd. */
-  readonly pushedAt?: Date | undefined;
+  readonly pushedAt: Date | undefined;
   /**
    * Publishes progress, as JSON of up to 16 KiB, and restarts the visibility timeout. It need not be
    * awaited: a failure is also logged.

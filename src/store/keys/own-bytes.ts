@@ -1,6 +1,5 @@
 /** Copies the bytes that pass between the store and an application's format. */
 import { QuorateError } from '../../base/errors.ts';
-import { has } from '../../base/prototypes.ts';
 
 /**
  * Also accepts the other containers of bytes that `encode` may return in plain JavaScript.
@@ -10,7 +9,6 @@ export function ownBytes(given: unknown): Uint8Array {
   // A `Buffer` stays one, because `decode` may get it back. Unlike its own `slice`, this one copies.
   if (Buffer.isBuffer(given)) return Uint8Array.prototype.slice.call(given);
   if (given instanceof Uint8Array) return new Uint8Array(given);
-  if (given === '') return new Uint8Array(0);
   // Use the tag, because `instanceof` fails for objects of another realm, as in Jest.
   const type = Object.prototype.toString.call(given).slice('[object '.length, -1);
   if (type === 'ArrayBuffer' || type === 'SharedArrayBuffer')
@@ -19,23 +17,11 @@ export function ownBytes(given: unknown): Uint8Array {
     const { buffer, byteOffset, byteLength } = given as DataView;
     return new Uint8Array(buffer, byteOffset, byteLength).slice();
   }
-  if (type === 'Uint8Array' || isByteList(given)) return new Uint8Array(given as ArrayLike<number>);
+  if (type === 'Uint8Array') return new Uint8Array(given as Uint8Array);
   throw new QuorateError(
     'unsupported-value',
     `the format's encode() returned a value of type ${type} instead of a Uint8Array: convert text with TextEncoder, or use json()`,
   );
-}
-
-function isByteList(given: unknown): boolean {
-  if (typeof given !== 'object' || given === null || !has(given, 'length')) return false;
-  const list = given as ArrayLike<number>;
-  for (let at = 0; at < list.length; at++) {
-    if (typeof list[at] === 'bigint' || typeof list[at] === 'symbol') return false;
-    // Release 0.3 converted holes, booleans and numeric strings in the same way.
-    const byte = Number(list[at] ?? 0);
-    if (!Number.isInteger(byte) || byte < -128 || byte > 255) return false;
-  }
-  return true;
 }
 
 /** Returns other subclasses than `Buffer` as they are, because a copy would not equal them. */

@@ -30,10 +30,7 @@ export function storeRegistry(core: Core): Registry {
     for (const metric of metrics) registry.registerMetric(metric);
   });
 
-  const ofJobs = source(core, registry, (options) => jobsOf(core, options));
-  addSchedules(ofJobs, 'schedule', 'runner');
-  // Also export them with the labels of earlier releases, although Prometheus overwrites those two.
-  addSchedules(ofJobs, 'job', 'instance');
+  addSchedules(source(core, registry, (options) => jobsOf(core, options)));
 
   const ofQueues = source(core, registry, (options) => allQueues(core, options));
   const byState = (queue: string, counts: object): Sample[] =>
@@ -121,30 +118,31 @@ function addStoredSchedules(core: Core, registry: Registry): void {
   );
 }
 
-function addSchedules(add: Add<Job>, job: string, runner: string): void {
+function addSchedules(add: Add<Job>): void {
   add(
-    `${job}_running`,
+    'schedule_running',
     'Always 1; names the instance that is running the schedule.',
-    [job, runner],
-    ({ name, running }) => (running ? [[{ [job]: name, [runner]: running.by }, 1]] : []),
+    ['schedule', 'runner'],
+    ({ name, running }) => (running ? [[{ schedule: name, runner: running.by }, 1]] : []),
   );
   add(
-    `${job}_last_run_timestamp_seconds`,
+    'schedule_last_run_timestamp_seconds',
     'When the last run ended.',
-    [job, runner],
-    ({ name, last }) => (last ? [[{ [job]: name, [runner]: last.by }, seconds(last.endedAt)]] : []),
+    ['schedule', 'runner'],
+    ({ name, last }) =>
+      last ? [[{ schedule: name, runner: last.by }, seconds(last.endedAt)]] : [],
   );
   add(
-    `${job}_last_run_failed`,
+    'schedule_last_run_failed',
     'Whether the last run failed on all attempts.',
-    [job],
-    ({ name, last }) => (last ? [[{ [job]: name }, last.error === undefined ? 0 : 1]] : []),
+    ['schedule'],
+    ({ name, last }) => (last ? [[{ schedule: name }, last.error === undefined ? 0 : 1]] : []),
   );
   add(
-    `${job}_next_run_timestamp_seconds`,
+    'schedule_next_run_timestamp_seconds',
     'The next scheduled time. A time far in the past means that all instances missed the run.',
-    [job],
-    ({ name, next }) => (next ? [[{ [job]: name }, seconds(next)]] : []),
+    ['schedule'],
+    ({ name, next }) => (next ? [[{ schedule: name }, seconds(next)]] : []),
   );
 }
 

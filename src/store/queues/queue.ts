@@ -19,7 +19,7 @@ import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import { sendEvent } from '../../primitives/workflow/steps.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { escaped, wireName } from '../backends/key-layout.ts';
-import type { ItemRun, Jsonified, RunDetails } from '../items/item-run.ts';
+import type { ItemRun, Jsonified } from '../items/item-run.ts';
 import {
   durationOf,
   idText,
@@ -189,7 +189,7 @@ export class Queue<Value, Given = Value> {
    * @throws QuorateError `invalid-config`, or `native-store-required` for options that the backend lacks
    */
   async work(
-    work: (value: Value, run: ItemRun & RunDetails) => unknown,
+    work: (value: Value, run: ItemRun) => unknown,
     options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();

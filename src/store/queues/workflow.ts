@@ -3,7 +3,7 @@
 import { checkNumber } from '../../base/check-number.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
-import type { ItemRun, Jsonified, RunDetails, StepRun } from '../items/item-run.ts';
+import type { ItemRun, Jsonified, StepRun } from '../items/item-run.ts';
 import {
   numberOf,
   type QueueOptions,
@@ -140,12 +140,12 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
    * @throws QuorateError `invalid-config`, `native-store-required`
    */
   override work(
-    work: (value: Value, run: WorkflowRun<Events, Given> & RunDetails) => Result | Promise<Result>,
+    work: (value: Value, run: WorkflowRun<Events, Given>) => Result | Promise<Result>,
     options?: QueueWorkOptions<Value>,
   ): Promise<void>;
   /** A handler that was written for a queue. @hidden */
   override work(
-    work: (value: Value, run: ItemRun & RunDetails) => Result | Promise<Result>,
+    work: (value: Value, run: ItemRun) => Result | Promise<Result>,
     options?: QueueWorkOptions<Value>,
   ): Promise<void>;
   override work(work: (value: Value, run: never) => unknown, options?: QueueWorkOptions<Value>) {

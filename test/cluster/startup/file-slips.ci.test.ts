@@ -97,15 +97,13 @@ test.each(['cluster/state.json', 'cluster/bootstrap'])(
   },
 );
 
-test.each([null, false, true, {}, Promise.resolve('late')])(
-  'rejects the secret %j with `cluster`',
-  (secret) => expect(open({ secret, cluster })).rejects.toThrow('`secret` is not text'),
+test.each(['', null, false, true, {}, Promise.resolve('late')])(
+  'rejects the secret %j',
+  async (secret) => {
+    await expect(open({ secret, cluster })).rejects.toThrow('`secret` must be a string');
+    await expect(open({ secret })).rejects.toThrow('`secret` must be a string');
+  },
 );
-
-test('warns about a null secret without `cluster`', async () => {
-  await open({ secret: null });
-  expect(warnings).toContainEqual(expect.stringContaining('the password would be "null"'));
-});
 
 test.each([
   ['my-bucket', 'AWS_REGION', 's3://my-bucket'],

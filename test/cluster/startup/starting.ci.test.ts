@@ -148,7 +148,7 @@ test.each<[ReplicaOptions, string, RegExp]>([
   [{ cluster: { encryptionKey: ['key', ''] } }, 'invalid-config', /^[^']*non-empty text/],
   [{ cluster: { zones: 'a' } as never }, 'invalid-config', /did you mean `zone`/],
   [{ cluster: { dns: 'http://web' } }, 'invalid-config', /invalid address/],
-  [{ secret: '' }, 'invalid-config', /must not be empty/],
+  [{ secret: '' }, 'invalid-config', /it is empty/],
   [{ secret: undefined as never }, 'insecure-listener', /needs the same `secret`/],
 ])('rejects the options %j', async (options, code, message) => {
   const cluster = new ClusterWorld();

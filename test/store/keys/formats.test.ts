@@ -193,10 +193,8 @@ describe.each([
   it.each([
     ['an ArrayBuffer', Uint8Array.of(1, 2).buffer, [1, 2]],
     ['a DataView', new DataView(Uint8Array.of(0, 1, 2, 3).buffer, 1, 2), [1, 2]],
-    ['an array', [1, 2], [1, 2]],
     ['a subclass with its own constructor', new Pair(1), [1, 2]],
     ['a Uint8Array of another realm', runInNewContext('Uint8Array.of(1, 2)'), [1, 2]],
-    ['an empty string', '', []],
   ])('is stored if it is %s', async (_, result, stored) => {
     const keys = rig().store.keyspace('k/', returning(result));
     await keys.put('a', []);
@@ -242,11 +240,4 @@ it('gives decode a Buffer when a transaction reads one that it wrote', async () 
     return transaction.get('a');
   });
   expect(own).toBe('text');
-});
-
-it('converts a list from encode() as release 0.3 did, if nothing is lost', async () => {
-  const encode = () => ['7', true, undefined] as never;
-  const keys = rig().store.keyspace('k/', { encode, decode: (value) => [...value] });
-  await keys.put('a', []);
-  expect(await keys.get('a')).toEqual([7, 1, 0]);
 });

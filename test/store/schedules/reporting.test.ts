@@ -20,7 +20,7 @@ it('reports a schedule in jobs(), the log and the metrics', async () => {
     `next_run_timestamp_seconds{schedule="a/b"} ${startMs / 1_000 + seconds}`;
   expect(await samples()).toEqual(['running{schedule="a/b",runner="i1"} 1', next(120)]);
   expect(await t.other.metrics()).toMatch(
-    /quorate_job_running\{job="a\/b",instance="i1"\} 1.*queue_items gauge.*finished_total counter/s,
+    /quorate_schedule_running\{schedule="a\/b",runner="i1"\} 1.*queue_items gauge.*finished_total counter/s,
   );
   await t.pass(70_000);
   const last = {

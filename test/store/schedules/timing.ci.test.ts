@@ -58,9 +58,9 @@ it('a schedule retries a failing run, and then records it as failed', async () =
     .split('\n')
     .filter((line) => line.startsWith('quorate_job'));
   expect(figures).toEqual([
-    `quorate_job_last_run_timestamp_seconds{job="bad",instance="instance 1"} ${Date.UTC(2026, 5, 1, 13, 0, 11) / 1000}`,
-    'quorate_job_last_run_failed{job="bad"} 1',
-    `quorate_job_next_run_timestamp_seconds{job="bad"} ${Date.UTC(2026, 5, 1, 14) / 1000}`,
+    `quorate_schedule_last_run_timestamp_seconds{schedule="bad",runner="instance 1"} ${Date.UTC(2026, 5, 1, 13, 0, 11) / 1000}`,
+    'quorate_schedule_last_run_failed{schedule="bad"} 1',
+    `quorate_schedule_next_run_timestamp_seconds{schedule="bad"} ${Date.UTC(2026, 5, 1, 14) / 1000}`,
   ]);
   await store.close();
 });

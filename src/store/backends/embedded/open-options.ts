@@ -27,8 +27,6 @@ export interface OpenStoreOptions extends MemberOptions, StoreOptions {
    * limits a directory, as Kubernetes does. Allow three times `quotaBytes`. Default Infinity.
    */
   readonly diskBytesMax?: number;
-  /** @deprecated Has no effect: the leader commits every write. Default false. */
-  readonly followerCommit?: boolean;
   /** Runs the member on a worker thread, so a blocked event loop does not stall the cluster. Default false. */
   readonly thread?: boolean;
   /** With `thread`: how long the session is renewed while the main thread is blocked. Default 60,000. */
@@ -90,7 +88,6 @@ export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   quotaBytes: true,
   diskBytesMax: 'number',
   historyMs: true,
-  followerCommit: true,
   thread: true,
   blockedMsMax: 'number',
   directoryWaitMs: 'number',

@@ -357,7 +357,9 @@ export function storeSuite(
       const job = (await b.jobs()).find(({ name }) => name === 'every second')!;
       expect(job.last).toMatchObject({ time: times.at(-1), attempts: 1 });
       expect(await a.get('last-run')).toBe(times.at(-1));
-      expect(await b.metrics()).toContain('quorate_job_last_run_failed{job="every second"} 0');
+      expect(await b.metrics()).toContain(
+        'quorate_schedule_last_run_failed{schedule="every second"} 0',
+      );
       expect(() => a.schedule('bad', 'never', () => {})).toThrow('never');
     });
 
