@@ -72,17 +72,23 @@ export function hasRelease(features: ReadonlySet<string>, release: Release): boo
 
 export const latestRelease = releases.at(-1)!;
 
-/** The newest release whose level a self-managing cluster activates without a rollback window. */
-export const lastImmediateRelease: Release = 'release-0.5';
+/** The oldest release that may run beside this one. Each release raises it by one. */
+export const oldestPeerRelease: Release = 'release-0.8';
+
+/**
+ * The lowest level at which this release serves: that of its oldest peer, during that one's rollback
+ * window. Older data is lifted when it opens. Each release raises it by one.
+ */
+export const minimumLevel: Release = 'release-0.7';
 
 /** Whether `release` is `other`, or came before it. */
 export function isAtMost(release: Release, other: Release): boolean {
   return releases.indexOf(release) <= releases.indexOf(other);
 }
 
-/** The releases that each have a rollback window of their own, oldest first. */
+/** The releases that each have a rollback window of their own, oldest first. Stored formats count them. */
 export const windowedReleases: readonly Release[] = releases.filter(
-  (release) => !isAtMost(release, lastImmediateRelease),
+  (release) => !isAtMost(release, 'release-0.5'),
 );
 
 /** A release as users name it, such as `0.6`. Without one, the first release. */

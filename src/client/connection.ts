@@ -81,6 +81,8 @@ export class Connection {
   #endpoints: readonly string[];
   #memberNames: ConnectionInit['memberNames'];
   #at: number;
+  /** Why a member of an older release was rejected during the latest search. */
+  #olderMember: QuorateError | undefined;
   #flushDue = false;
   #closed = false;
   #cancelTick: Cancel = () => {};
@@ -103,7 +105,10 @@ export class Connection {
     this.#peers = new Peers({
       self: { clusterId: 0, member: 0, incarnation: 0, features: [], mac, randomBytes },
       settings: peerDefaults,
-      handler: handlerFor(logger),
+      handler: handlerFor((error) => {
+        if (error.code === 'version-mismatch') this.#olderMember = error;
+        logger.debug({ code: error.code, err: error }, 'the connection to a member failed');
+      }),
       random,
       nowMs: clock.monotonicMs(),
     });
@@ -139,11 +144,13 @@ export class Connection {
   /**
    * Dials all endpoints at once, and moves to one that accepts. Trying them in turn would cost a timeout
    * for each host that is gone. Resolves to false if none has accepted after `timeoutMs`.
+   * @throws QuorateError `version-mismatch` if only older members respond, whose cluster is not gone
    */
   async findLive(timeoutMs: number): Promise<boolean> {
     const { clock } = this.#init.ports;
     const isUp = (endpoint: string) => this.#peers.isLinkUp(this.#links.get(endpoint) ?? -1);
     const untilMs = clock.monotonicMs() + timeoutMs;
+    this.#olderMember = undefined;
     for (const endpoint of this.#endpoints) {
       if (isUp(endpoint)) continue;
       this.#peers.closeLink(this.#links.get(endpoint) ?? -1);
@@ -163,6 +170,7 @@ export class Connection {
       }
       await sleep(clock, FIND_POLL_MS);
     }
+    if (this.#olderMember !== undefined) throw this.#olderMember;
     return false;
   }
 
@@ -260,7 +268,7 @@ export class Connection {
 const isFull: ReadonlySet<string> = new Set(['too-many-calls', 'over-quota', 'message-too-large']);
 
 /** A client serves no calls and takes no part in Raft. */
-function handlerFor(logger: Logger): PeerHandler {
+function handlerFor(onRejected: (error: QuorateError) => void): PeerHandler {
   const nothing = (): void => {};
   return {
     call: (_request, answer: (result: CallResult) => void) =>
@@ -274,7 +282,6 @@ function handlerFor(logger: Logger): PeerHandler {
     peerUp: nothing,
     peerDown: nothing,
     dropped: nothing,
-    refused: (_peer, error) =>
-      logger.debug({ code: error.code, err: error }, 'the connection to a member failed'),
+    refused: (_peer, error) => onRejected(error),
   };
 }

@@ -1,9 +1,17 @@
 import { expect, test } from 'vitest';
+import { releases } from '../base/features.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import { decodeRequest } from './messages.ts';
 
 const longest = 'x'.repeat(256);
-const application = { type: 'apply', id: 'a', zone: '', host: longest, names: ['a', 'b'] };
+const application = {
+  type: 'apply',
+  id: 'a',
+  zone: '',
+  host: longest,
+  names: ['a', 'b'],
+  releases,
+};
 
 test.each([
   ...['report', 'position', 'status', 'get-record', 'look', 'flush'].map((type) => ({ type })),

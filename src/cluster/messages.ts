@@ -3,9 +3,11 @@
  * reports. Every other request may be sent to any member, which forwards it to the coordinator.
  */
 import { QuorateError } from '../base/errors.ts';
+import { oldestPeerRelease } from '../base/features.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
+import { olderReleaseError } from '../base/minimum-level.ts';
 import type { GroupId } from '../engine/ids.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
 import type { DiskFault, ManagedStatus } from '../member/cluster/manager.ts';
@@ -28,23 +30,23 @@ export interface Application extends Place {
   readonly joins: 'never' | 'if-needed' | 'always';
   /** Set while it is joining, to keep this name reserved for it. */
   readonly joinsAs?: string | undefined;
-  /** Its former member, which cannot write and should be removed. Releases before 0.7 ignore it. */
+  /** Its former member, which cannot write and should be removed. */
   readonly abandons?: MemberId | undefined;
-  /** It has yet to be ready, and will be on probation. Absent before release 0.7. */
+  /** It has yet to be ready, and will be on probation. */
   readonly isNew?: boolean | undefined;
-  /** As in {@link Report}, because it may be promoted. Absent in release 0.4. */
+  /** As in {@link Report}, because it may be promoted. */
   readonly keyIds?: readonly string[] | undefined;
   /** As in {@link Report}. */
   readonly isBucketFailing?: true;
-  /** The release levels that it supports. Absent before release 0.6. */
-  readonly releases?: readonly string[] | undefined;
+  /** The release levels that it supports. */
+  readonly releases: readonly string[];
   /** As in {@link Report}. */
   readonly rollbackWindowMs?: number | undefined;
 }
 
 export type CoordinatorRequest =
   | Application
-  /** `member` has stopped for good. Releases before 0.7 ignore it. */
+  /** `member` has stopped for good. */
   | { readonly type: 'withdraw'; readonly id: string; readonly member?: MemberId }
   /** A member asks whether it is ready, or may leave. `id` is new for each wait. */
   | { readonly type: 'ask'; readonly id: string }
@@ -57,7 +59,7 @@ export type CoordinatorRequest =
 /** Asks for an upload. A caller that repeats its request passes the ticket that it got. */
 export interface FlushRequest {
   readonly type: 'flush';
-  /** A worker asks for it, not `flush()`, so it may share a later upload. Release 0.7 ignores this. */
+  /** A worker asks for it, not `flush()`, so it may share a later upload. */
   readonly canWait?: true | undefined;
   readonly ticket?: string | undefined;
 }
@@ -95,14 +97,11 @@ export interface BucketSighting {
 export interface Blockage {
   /** Its log takes no entry, not even the one that would take its vote: it has no room, or hangs. */
   readonly isLogBlocked?: true;
-  /** Its disk does not respond. Absent before release 0.7. */
+  /** Its disk does not respond. */
   readonly hang?: 'brief' | 'lasting';
 }
 
-/**
- * What the coordinator tells the members with each poll, including its own blockage. Release 0.4 sends
- * and reads none of it.
- */
+/** What the coordinator tells the members with each poll, including its own blockage. */
 export interface News extends Blockage {
   /** Names the members whose disks hang, for every member's health check. */
   readonly diskFault?: DiskFault | undefined;
@@ -134,7 +133,7 @@ export interface Report extends Place, Blockage {
   readonly confirmed: readonly GroupId[];
   readonly isCaughtUp: boolean;
   readonly isFaulty: boolean;
-  /** A group of its store is quarantined. Absent before release 0.7. */
+  /** A group of its store is quarantined. */
   readonly hasDiverged?: true;
   /**
    * It cannot become a client: its application uses the member directly (`openMember`), or it has a
@@ -143,32 +142,29 @@ export interface Report extends Place, Blockage {
   readonly mustStay: boolean;
   /** `urgent` once it can no longer wait for a successor to catch up. */
   readonly leaving: 'no' | 'yes' | 'urgent';
-  /** It is closing, and should give its vote away while it drains. Like those below, new in 0.5. */
+  /** It is closing, and should give its vote away while it drains. */
   readonly isRetiring?: boolean | undefined;
   /** It is on probation. */
   readonly isNew?: boolean | undefined;
   /** It wants automatic recovery. */
   readonly recovers?: boolean | undefined;
-  /** Its option of that name, and its wall clock. Absent before release 0.6. */
+  /** Its option of that name, and its wall clock. */
   readonly rollbackWindowMs?: number | undefined;
   readonly wallMs?: number | undefined;
-  /** The space on its disk. Only the member of a store reports it, from release 0.6 on. */
+  /** The space on its disk. Only the member of a store reports it. */
   readonly disk?: 'full' | 'tight' | 'roomy' | undefined;
   /** Identifies its encryption keys. Null until it has derived them. */
   readonly keyIds?: readonly string[] | null | undefined;
-  /** Its latest request to the bucket has failed, or none has ended. Absent in release 0.4. */
+  /** Its latest request to the bucket has failed, or none has ended. */
   readonly isBucketFailing?: true;
 }
 
 /** A member's log position. An operator's restore uses it to find the most up-to-date survivor. */
 export interface Position {
-  /**
-   * Each group's applied entry, and the last entry of each term after it. A member of release 0.4
-   * reports only the index.
-   */
+  /** Each group's applied entry, and the last entry of each term after it. */
   readonly groups: readonly (ArchivedGroup & {
-    readonly term?: number;
-    readonly tail?: readonly { readonly index: number; readonly term: number }[];
+    readonly term: number;
+    readonly tail: readonly { readonly index: number; readonly term: number }[];
   })[];
   /** Whether every group is open and intact, so that the member can be backed up. */
   readonly isComplete: boolean;
@@ -188,7 +184,7 @@ export interface Verdict {
   readonly pending?: string | undefined;
   /** The bucket has no backup of the store yet, so not even a client may use it. */
   readonly lacksBackup?: boolean | undefined;
-  /** Whether the member that the applicant abandons has been removed. Absent before release 0.7. */
+  /** Whether the member that the applicant abandons has been removed. */
   readonly hasRemoved?: boolean | undefined;
   /** The leaving members that don't vote, and are about to be removed. */
   readonly released?: readonly MemberId[];
@@ -197,9 +193,9 @@ export interface Verdict {
    * and its data stays on their volumes.
    */
   readonly mayStop?: boolean;
-  /** The size of the coordinator's copy of the store. Absent before release 0.6. */
+  /** The size of the coordinator's copy of the store. */
   readonly storeBytes?: number | undefined;
-  /** What the coordinator's application runs. Absent before release 0.7. */
+  /** What the coordinator's application runs. */
   readonly kind?: 'store' | 'machines' | undefined;
   /** In response to `lease`. Absent if the coordinator doesn't hold the lease. */
   readonly grant?: Grant | undefined;
@@ -211,7 +207,7 @@ export function encodeRequest(request: RolesRequest): Uint8Array {
 
 const textCharactersMax = 256;
 
-/** @throws QuorateError `malformed-message` */
+/** @throws QuorateError `malformed-message`, or `version-mismatch` for an applicant that is too old */
 export function decodeRequest(bytes: Uint8Array): RolesRequest {
   const request = decodeMessage<RolesRequest>(bytes);
   const isText = (value: unknown) => typeof value === 'string' && value.length <= textCharactersMax;
@@ -242,8 +238,9 @@ export function decodeRequest(bytes: Uint8Array): RolesRequest {
       const { id, zone, host, names } = request;
       if (!Array.isArray(request.releases ?? [])) break;
       if (!Number.isSafeInteger(request.abandons ?? 0)) break;
-      if ([id, zone, host, names?.[0], names?.[1], request.joinsAs ?? ''].every(isText))
-        return request;
+      if (![id, zone, host, names?.[0], names?.[1], request.joinsAs ?? ''].every(isText)) break;
+      if (!request.releases?.includes(oldestPeerRelease)) throw olderReleaseError('the replica');
+      return request;
     }
   }
   throw new QuorateError('malformed-message', 'a request about roles is missing required fields');

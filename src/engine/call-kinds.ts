@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import type { Proposal } from '../raft/entry.ts';
 import type { GroupId } from './ids.ts';
 
-/** Wire identifiers. Never reuse a number. */
+/** Wire identifiers. Never reuse a number: 19 and 21 are retired. */
 export const callKinds = {
   /** A non-member requests to join the cluster. */
   join: 1,
@@ -29,8 +29,8 @@ export const callKinds = {
   /** An application call from one member to another, outside any group. */
   member: 14,
   /**
-   * A remote client administers the cluster or uses the application's store. With release
-   * 0.4, members use it to coordinate their roles.
+   * A remote client administers the cluster or uses the application's store. Members
+   * use it to coordinate their roles.
    */
   clientOperator: 15,
   /**
@@ -39,15 +39,11 @@ export const callKinds = {
   standing: 16,
   /** A process that lost its disk requests the removal of the old member with its name. */
   replace: 17,
-  /** Requests a member's faults, as a JSON list of texts. Needs release 0.4. */
+  /** Requests a member's faults, as a JSON list of texts. */
   faults: 18,
-  /** A follower of release 0.4 has a long log to apply. Accepted and ignored. */
-  replaying: 19,
-  /** The leader asks a voter to retain its log. Needs release 0.4. */
+  /** The leader asks a voter to retain its log. */
   retainLog: 20,
-  /** A leader of release 0.4 has synced an entry. Accepted and ignored. */
-  announce: 21,
-  /** A member lists the groups that it stores but does not serve. Needs release 0.7. */
+  /** A member lists the groups that it stores but does not serve. */
   abstain: 22,
 } as const;
 

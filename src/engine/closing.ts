@@ -1,6 +1,4 @@
 /** Closes a member gracefully: logs the hashes of its last commands, and then transfers its leadership. */
-import { hasBehaviour, releaseOf } from '../base/behaviours.ts';
-import type { Cluster } from './cluster/cluster.ts';
 import type { Context } from './context.ts';
 import { handOver } from './group/transfers.ts';
 import type { HashChecks } from './guards/hash-checks.ts';
@@ -9,21 +7,16 @@ import type { GroupId } from './ids.ts';
 /** A group with a quorum needs two round trips for that. */
 const loggingMsMax = 500;
 
-interface Parts {
-  readonly hashes: HashChecks;
-  readonly cluster: Cluster;
-}
-
 export class Closing {
   readonly #context: Context;
-  readonly #parts: Parts;
+  readonly #hashes: HashChecks;
   #beganMs = 0;
   /** For each group, the last command whose hash is awaited. */
   #unlogged: (readonly [GroupId, number])[] = [];
 
-  constructor(context: Context, parts: Parts) {
+  constructor(context: Context, hashes: HashChecks) {
     this.#context = context;
-    this.#parts = parts;
+    this.#hashes = hashes;
   }
 
   begin(): void {
@@ -31,8 +24,7 @@ export class Closing {
     if (context.state !== 'running') return;
     context.state = 'closing';
     this.#beganMs = context.nowMs;
-    if (this.#logsHashes)
-      this.#unlogged = [...context.replicas.values()].map((each) => [each.id, each.commandIndex]);
+    this.#unlogged = [...context.replicas.values()].map((each) => [each.id, each.commandIndex]);
     this.step();
   }
 
@@ -41,7 +33,7 @@ export class Closing {
     const { replicas, nowMs, peers, settings } = this.#context;
     const waitedMs = nowMs - this.#beganMs;
     if (waitedMs < Math.min(loggingMsMax, settings.handOverMsMax)) {
-      this.#unlogged = this.#unlogged.filter(([id, index]) => !this.#parts.hashes.log(id, index));
+      this.#unlogged = this.#unlogged.filter(([id, index]) => !this.#hashes.log(id, index));
       if (this.#unlogged.length > 0) return;
     }
     const led = [...replicas.values()].filter(({ role }) => role === 'leader');
@@ -53,14 +45,5 @@ export class Closing {
     );
     if (isAwaited && waitedMs < settings.handOverMsMax) return;
     this.#context.stop(null);
-  }
-
-  /** Without `cluster`, a short run may end before the level is activated, which is then imminent. */
-  get #logsHashes(): boolean {
-    const { system, isManaged, peers } = this.#context;
-    if (hasBehaviour(system.state.features, 'logged-hashes')) return true;
-    return (
-      !isManaged && peers.allKnow(this.#parts.cluster.participants, releaseOf('logged-hashes'))
-    );
   }
 }

@@ -9,7 +9,7 @@
 
 import { type Behaviour, releaseOf } from '../base/behaviours.ts';
 import type { QuorateError } from '../base/errors.ts';
-import { hasRelease, knownFeatures, type Release } from '../base/features.ts';
+import { hasRelease, knownFeatures, minimumLevel, type Release } from '../base/features.ts';
 import { Appends } from './appends.ts';
 import { releasableIndex } from './cache-release.ts';
 import { ClientCalls } from './client-calls.ts';
@@ -71,6 +71,8 @@ export interface EngineInit extends Omit<ClusterInit, 'removedGroups'> {
   readonly admits: (address: string) => boolean;
   /** The cluster's initial state, if this is one of the initial members. */
   readonly beginning: SystemState | undefined;
+  /** See `ClusterOrigin`. */
+  readonly hasMinimumLevel: boolean;
   /** Whether only an operator can add and remove members. */
   readonly isOperated: boolean;
   /** A MAC keyed with the join secret, if one is configured. */
@@ -129,7 +131,10 @@ export class Engine {
     const keepers = { system, snapshots, quarantine, appends, lost, hashes, transfers };
     const removedGroups = new RemovedGroups(context, keepers);
     const cluster = new Cluster(context, { ...init, removedGroups });
-    const features = new FeatureSwitch(context, cluster, init.beginning?.groups.length === 0);
+    const features = new FeatureSwitch(context, cluster, {
+      beganEmpty: init.beginning?.groups.length === 0,
+      hasMinimumLevel: init.hasMinimumLevel,
+    });
     this.#turn = new Turn(context, { messages, appends, transfers, hashes, cluster, features });
     const pendingCalls = new PendingCalls(context);
     const requests = new GroupRequests(context, { system, transfers, pendingCalls });
@@ -150,14 +155,14 @@ export class Engine {
       self: { clusterId, member, incarnation, features: knownFeatures, mac: init.mac },
       settings: settings.peers,
       nowMs: context.nowMs,
-      handler: new PeerEvents(context, { calls, unknownMembers, splits, failover }),
+      handler: new PeerEvents(context, { calls, unknownMembers, splits, failover, features }),
       messages,
       random,
     });
     this.#lost = lost;
     this.hashes = hashes;
     this.abstentions = abstentions;
-    this.#closing = new Closing(context, { hashes, cluster });
+    this.#closing = new Closing(context, hashes);
     this.messages = messages;
     this.#appends = appends;
     this.#transfers = transfers;
@@ -224,6 +229,11 @@ export class Engine {
   /** Whether the behaviour is active in the cluster. Once true, it stays true. */
   has(behaviour: Behaviour): boolean {
     return this.knows(releaseOf(behaviour));
+  }
+
+  /** False while older data waits to be lifted, or the previous release holds it in a rollback window. */
+  get isAtMinimumLevel(): boolean {
+    return this.knows(minimumLevel);
   }
 
   /** For code that manages levels: whether the release level is active. */

@@ -14,8 +14,6 @@ export interface OpenGroup extends Ticketed {
   readonly type: 'open-group';
   readonly name: string;
   readonly machine: Machine;
-  /** Set if a self-managing member has not caught up since it started. */
-  readonly isStarting?: boolean;
 }
 
 /** A call to another member's application. The result is the response bytes. */

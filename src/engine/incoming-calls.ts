@@ -102,9 +102,6 @@ export class IncomingCalls {
         return answer({ ok: true, value: emptyBytes });
       case callKinds.term:
         return answer({ ok: true, value: encodeTerm(this.#termOf(decodeGroupCall(payload))) });
-      case callKinds.announce:
-      case callKinds.replaying:
-        return answer({ ok: true, value: emptyBytes });
       case callKinds.join:
         return this.#join(payload, answer);
       case callKinds.faults:

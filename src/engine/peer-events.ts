@@ -3,6 +3,7 @@
 import type { QuorateError } from '../base/errors.ts';
 import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import type { Failover } from './cluster/failover.ts';
+import type { FeatureSwitch } from './cluster/feature-switch.ts';
 import type { SplitWatch } from './cluster/split-watch.ts';
 import type { UnknownMembers } from './cluster/unknown-members.ts';
 import type { Context } from './context.ts';
@@ -30,6 +31,7 @@ export class PeerEvents implements PeerHandler {
   readonly #duplicates: Duplicates;
   readonly #splits: SplitWatch;
   readonly #failover: Failover;
+  readonly #features: FeatureSwitch;
 
   /** Throttles log messages about rejected links. */
   readonly #rejections = new LogThrottle();
@@ -41,6 +43,7 @@ export class PeerEvents implements PeerHandler {
       readonly unknownMembers: UnknownMembers;
       readonly splits: SplitWatch;
       readonly failover: Failover;
+      readonly features: FeatureSwitch;
     },
   ) {
     this.#context = context;
@@ -48,6 +51,7 @@ export class PeerEvents implements PeerHandler {
     this.#calls = parts.calls;
     this.#splits = parts.splits;
     this.#failover = parts.failover;
+    this.#features = parts.features;
     this.#unknownMembers = parts.unknownMembers;
   }
 
@@ -107,6 +111,8 @@ export class PeerEvents implements PeerHandler {
     const level = isNew ? (isUsual ? 'info' : 'warn') : 'debug';
     const fields = { peer, address, code, reason: error.message };
     this.#context.logLine(level, fields, describeFailure(error));
+    if (by === 'self' && code === 'version-mismatch' && peer !== NO_MEMBER)
+      this.#features.metOlderMember(error);
     if (by === 'self' || !proven) return;
     if (code === 'duplicate-member') this.#duplicates.rejected(error);
     if (error.code === 'removed-member') this.#context.stop(removedError(self));

@@ -86,6 +86,8 @@ export interface StartupOptions {
    * a rollback window.
    */
   readonly isManaged?: boolean;
+  /** See `ClusterOrigin`. */
+  readonly hasMinimumLevel?: boolean;
   readonly settings: EngineSettings;
   readonly log: LogOptions;
   readonly random: Random;
@@ -350,6 +352,7 @@ export class Startup {
       hints: hintsFrom(beginning),
       keepBeginning: (bytes, then) => this.#keepBeginning(view, bytes, then),
       beginning: view.founder ? view.state : undefined,
+      hasMinimumLevel: this.#options.hasMinimumLevel === true,
       isOperated: this.#options.isOperated,
       mac,
     });

@@ -25,7 +25,7 @@ export interface ProposerInit {
 /** Handles a member's RPC on the leader. */
 export type LeaderHandler = (payload: Uint8Array) => Promise<Uint8Array>;
 
-/** The kinds of RPC to the leader, sent as the first byte. */
+/** The kinds of RPC to the leader, sent as the first byte. Never reuse one: 6 to 8 are retired. */
 export const leaderRequestKinds = {
   keepAlive: 0,
   timeToLive: 1,
@@ -33,11 +33,6 @@ export const leaderRequestKinds = {
   moveLeader: 3,
   store: 4,
   clock: 5,
-  // Only a follower of release 0.4 sends these three.
-  storeWithSender: 6,
-  storeAnnounced: 7,
-  probe: 8,
-  /** From release 0.7. */
   channelHandOver: 9,
 } as const;
 

@@ -463,7 +463,7 @@ export class Member implements TypedGroupHost {
     // timeout.
     const { timeoutMs = this.#options.requestTimeoutMs ?? Number.POSITIVE_INFINITY } = options;
     const deadlineMs = this.nowMs() + timeoutMs;
-    const request = { name, machine, deadlineMs, isStarting: this.#isStarting };
+    const request = { name, machine, deadlineMs };
     return this.requests.ask<number>(
       options,
       (ticket) => this.dispatch({ type: 'open-group', ticket, ...request }),

@@ -18,16 +18,13 @@ export function checkSecrets(secret: unknown): void {
   throw new QuorateError('invalid-config', text, { details: { setting: 'secret' } });
 }
 
-/**
- * A MAC for each secret, in order. A list also gets one for its entries joined by commas, which is
- * how release 0.3 read it. That admits nobody new: whoever knows that text knows every entry.
- */
+/** A MAC for each secret, in order. */
 export function macsOf(
   crypto: Pick<Crypto, 'hmacSha256'>,
   secret: string | readonly string[] | undefined,
 ): readonly Mac[] | undefined {
   if (secret === undefined) return undefined;
-  return [...new Set([secret, String(secret)].flat())].map((each) => {
+  return [...new Set(Array.isArray(secret) ? secret : [String(secret)])].map((each) => {
     const key = new TextEncoder().encode(each);
     return (bytes) => crypto.hmacSha256(key, bytes);
   });

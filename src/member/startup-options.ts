@@ -26,6 +26,8 @@ export interface Tuning {
   readonly hidesAdditions?: boolean;
   /** Set for a member of a self-managing cluster. */
   readonly isManaged?: boolean;
+  /** See `ClusterOrigin`. Default false. */
+  readonly hasMinimumLevel?: boolean;
   /** Whether the running member repeats disk operations that fail for a temporary reason. */
   readonly retriesDisk?: boolean;
   /** Whether a calm member wakes up and sends heartbeats less often; see engine/pace.ts. */
@@ -60,6 +62,7 @@ export function startupOptions(
     replaceLostDisk: options.replaceLostDisk ?? false,
     isOperated: tuning.isOperated ?? false,
     isManaged: tuning.isManaged ?? false,
+    hasMinimumLevel: tuning.hasMinimumLevel ?? false,
     settings: engine,
     log: logOptions,
     random: ports.random,

@@ -94,7 +94,7 @@ export class RemoteOperation implements Operation {
       const request = { type: 'finalize-up-to', release: latestRelease } as const;
       await this.#backend.cluster(request, this.#limits, true);
     } catch (error) {
-      // An older member doesn't know the request, or the release.
+      // An older member doesn't know the release.
       throw hasCode(error, 'malformed-message') ? olderReplicaError(error) : error;
     }
   }

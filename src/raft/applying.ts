@@ -4,7 +4,6 @@ import type { Core } from './core.ts';
 import { emptyBytes, entriesBytes, payloadBytes } from './entry.ts';
 import type { Appended, Applied } from './input.ts';
 import { propose } from './proposals.ts';
-import { resumeUncommitted } from './reads.ts';
 
 /**
  * Handles a durable append task. A task from an earlier term confirms no entries: the same indexes
@@ -30,7 +29,6 @@ export function handleApplied(core: Core, { entries }: Applied): void {
 
 function appliedTo(core: Core, index: number, bytes: number): void {
   core.log.markApplied(Math.max(index, core.log.applied), bytes);
-  resumeUncommitted(core);
   leaveJointIfDue(core);
 }
 

@@ -119,8 +119,6 @@ export interface ReadIndexReply extends Envelope {
   readonly incarnation: number;
   readonly readId: number;
   readonly index: number;
-  /** Internal: the index is announced rather than committed. Only release 0.4 sends that. */
-  readonly announced?: true;
 }
 
 /** A forwarded request to transfer leadership to `target`. */

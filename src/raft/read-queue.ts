@@ -35,8 +35,6 @@ export class ReadQueue {
   postponed: ReadRequest[] = [];
   /** Leader: rounds not yet acknowledged by a quorum, in ascending order. */
   rounds: Round[] = [];
-  /** Follower: confirmed reads whose index is announced, but not committed yet. */
-  readonly uncommitted: ReadState[] = [];
   /** Leader: the latest round for which heartbeats were created. It increases within a term. */
   latestRound = 0;
   /** Leader: the latest round's heartbeats are still unsent, so reads may join it. */
@@ -50,7 +48,7 @@ export class ReadQueue {
 
   /** The number of pending reads. */
   get size(): number {
-    let size = this.postponed.length + this.uncommitted.length + this.forwarded.size;
+    let size = this.postponed.length + this.forwarded.size;
     for (const round of this.rounds) size += round.requests.length;
     return size;
   }
@@ -62,7 +60,6 @@ export class ReadQueue {
     };
     this.postponed.forEach(own);
     for (const round of this.rounds) round.requests.forEach(own);
-    for (const { context } of this.uncommitted.splice(0)) this.dropped.push(context);
     for (const { context } of this.forwarded.values()) this.dropped.push(context);
     if (this.postponed.length > 0) this.postponed = [];
     if (this.rounds.length > 0) this.rounds = [];

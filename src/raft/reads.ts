@@ -11,9 +11,6 @@
  * 4. With `readerConfirms`, a follower that forms a quorum with the leader needs no heartbeats. It
  *    accepts the reply only in the leader's term, so neither had voted in a later term when the
  *    read began, and no later leader can have committed anything by then.
- * 5. A leader of release 0.4 may reply with an *announced* index, which only another follower knows to
- *    be committed. The host gets it once it is committed here, because the next leader's log may never
- *    reach it.
  */
 import { renewed } from '../base/churn-map.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -51,13 +48,6 @@ export function handleReadIndex(
 function admit(core: Core, request: ReadRequest, nowMs: number | undefined): void {
   if (core.committedInTerm) confirm(core, request, nowMs);
   else core.reads.postponed.push(request);
-}
-
-/** Completes the reads whose announced index is committed. Call it when entries have been applied. */
-export function resumeUncommitted({ reads, log }: Core): void {
-  if (reads.uncommitted.length === 0) return;
-  for (const read of reads.uncommitted.splice(0))
-    (read.index > log.committed ? reads.uncommitted : reads.states).push(read);
 }
 
 /** Resumes postponed reads once the term's first entry is committed. */
@@ -136,7 +126,5 @@ export function handleReadIndexReply(core: Core, reply: ReadIndexReply): void {
   if (reply.incarnation !== core.incarnation || forwarded === undefined) return;
   core.reads.forwarded.delete(reply.readId);
   core.reads.forwarded = renewed(core.reads.forwarded);
-  const read = { context: forwarded.context, index: reply.index };
-  if (reply.announced && read.index > core.log.committed) core.reads.uncommitted.push(read);
-  else core.reads.states.push(read);
+  core.reads.states.push({ context: forwarded.context, index: reply.index });
 }

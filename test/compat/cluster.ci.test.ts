@@ -1,8 +1,4 @@
-/** Self-managing clusters of earlier releases: their buckets, their directories and rolling deploys. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { recordKey } from '../../src/cluster/record/record.ts';
 import { restoreCluster } from '../../src/cluster.ts';
@@ -13,8 +9,6 @@ import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
 import { fixtures } from './fixtures.ts';
-import { releasedCheckout, releases } from './released.ts';
-import { StoreLoad } from './store-load.ts';
 import { access, encryptionKey } from './write-cluster.mjs';
 
 const patient = { ...access, thread: false, timeoutMs: patienceMs };
@@ -83,41 +77,3 @@ describe.each(buckets)('a bucket of release $release', ({ unpacked }) => {
     await expectWhole(await opening);
   });
 });
-
-// rollback.ci.test.ts covers the releases that have a rollback window.
-test.for(sized({ short: releases.slice(3, 4), full: releases.slice(3, 6) }))(
-  'replicas of release %s are upgraded under load, with a rollback midway, and then scale to zero',
-  async (release, context) => {
-    const checkout = await releasedCheckout(context, release);
-    const released: typeof openStore = (
-      await import(pathToFileURL(path.join(checkout, 'dist/src/store.js')).href)
-    ).openStore;
-    const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-    const load = new StoreLoad();
-    let started = 0;
-    const start = async (opener: typeof openStore) => {
-      const name = `r${++started}`;
-      const store = await open(folder, name, {}, opener);
-      load.work(store);
-      return { store, run: load.run(store, name) };
-    };
-    const replicas = [await start(released), await start(released), await start(released)];
-    const rolledBack = sized({ short: [0], full: [0, 1] });
-    const steps = [rolledBack, rolledBack.toReversed(), [0, 1, 2]].flatMap((places, phase) =>
-      places.map((at) => [at, phase === 1 ? released : openStore] as const),
-    );
-    for (const [at, opener] of steps) {
-      const old = replicas[at]!;
-      replicas[at] = await start(opener);
-      await old.run.stop();
-      await old.store.close();
-      await Promise.all(replicas.map(({ run }) => run.more(1)));
-    }
-    await Promise.all(replicas.map(({ run }) => run.stop()));
-    await Promise.all(replicas.map(({ store }) => store.close()));
-    const last = await open(folder, 'last');
-    load.work(last);
-    await load.audit(last);
-  },
-);

@@ -1,4 +1,4 @@
-/** An agent resumes from each release's snapshot and keyring, and runs beside release 0.7. */
+/** An agent resumes from each release's snapshot and keyring, and runs beside the latest release. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -8,7 +8,7 @@ import { openGossip } from '../../src/gossip.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
 import { fixtures } from './fixtures.ts';
-import { releasedCheckout } from './released.ts';
+import { latestRelease, releasedCheckout } from './released.ts';
 import { keys } from './write-gossip.mjs';
 
 test.each(fixtures)(
@@ -41,8 +41,8 @@ test.each(fixtures)(
   },
 );
 
-test('members of 0.7 exchange values with new ones, and understand all their messages', async (context) => {
-  const entry = path.join(await releasedCheckout(context, '01d60b18'), 'dist/src/gossip.js');
+test('members of the latest release exchange values with new ones, and understand all their messages', async (context) => {
+  const entry = path.join(await releasedCheckout(context, latestRelease), 'dist/src/gossip.js');
   const released: { openGossip: typeof openGossip } = await import(pathToFileURL(entry).href);
   const warnings: string[] = [];
   const note = (_: object, message: string) => void warnings.push(message);

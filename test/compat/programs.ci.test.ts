@@ -10,7 +10,7 @@ import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
-import { type Release, releasedCheckout, runNode } from './released.ts';
+import { latestRelease, type Release, releasedCheckout, runNode } from './released.ts';
 
 /** The machine of counter.mjs, without its `ping` command. */
 const counter = machine({ state: { n: 0 }, commands: { inc: (state) => ++state.n } });
@@ -62,7 +62,7 @@ test('a 0.1 data directory with an empty secret opens with a real one, despite a
 });
 
 test('a member with `secret: [new, old]` joins a member of an earlier release that has only the old secret', async (context) => {
-  const checkout = await releasedCheckout(context, 'e5ad7aa');
+  const checkout = await releasedCheckout(context, latestRelease);
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const options = { name: 'a', dataDir: setUp().dataDir, listen, secret: 'old' };
   const args = [checkout, '1', JSON.stringify(options)];

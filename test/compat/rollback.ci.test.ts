@@ -1,116 +1,31 @@
-/** The rollback window, between this build, 0.7 (`old`), 0.6 (`older`) and 0.5 (`oldest`). */
-import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { promisify } from 'node:util';
-import { expect, onTestFinished, type TestContext, test } from 'vitest';
-import { connect } from '../../src/client.ts';
-import { recordKey } from '../../src/cluster/record/record.ts';
-import { findCluster, restoreCluster } from '../../src/cluster.ts';
-import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
+import { expect, onTestFinished, test } from 'vitest';
+import { restoreCluster } from '../../src/cluster.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
-import { connectOperator, type Store } from '../../src/store.ts';
+import type { Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
-import { patienceMs, until } from '../processes/waiting.ts';
+import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
-import { all } from '../store/support/virtual-cluster.ts';
-import { releasedCheckout } from './released.ts';
+import { type Build, platform } from './deploy-platform.ts';
 import { StoreLoad } from './store-load.ts';
 import { access } from './write-cluster.mjs';
 
-type Build = 'oldest' | 'older' | 'old' | 'new';
-const root = path.resolve(import.meta.dirname, '../..');
 const { secret } = access;
 const windowMs = 3 * 86_400_000;
 
-async function platform(context: TestContext) {
-  const checkouts = {
-    oldest: await releasedCheckout(context, 'b235f3d3'),
-    older: await releasedCheckout(context, 'c5ea54b4'),
-    old: await releasedCheckout(context, '01d60b18'),
-    new: root,
-  };
-  const folder = mkdtempSync(path.join(tmpdir(), 'quorate-rollback-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const bucket = path.join(folder, 'bucket');
-  mkdirSync(bucket);
-  let started = 0;
-  const entry = (build: Build, name: string) =>
-    import(pathToFileURL(path.join(checkouts[build], `dist/src/${name}.js`)).href);
-  const optionsOf = (cluster: object) => ({
-    ...access,
-    logger: silentLogger,
-    dataDir: path.join(folder, `r${++started}`),
-    // A stalled machine must not look like a failure.
-    cluster: { bucket, leaveTimeoutMs: patienceMs, failAfterMs: 10_000, ...cluster },
-  });
-  const open = async (build: Build, cluster: object = {}, more: object = {}): Promise<Store> => {
-    const { openStore } = await entry(build, 'store');
-    const store = await openStore({
-      ...optionsOf(cluster),
-      thread: false,
-      timeoutMs: patienceMs,
-      ...more,
-    });
-    onTestFinished(() => store.close());
-    return store;
-  };
-  const status = async (endpoint?: string) => {
-    const found = endpoint
-      ? { endpoints: [endpoint], secret }
-      : await findCluster({ bucket, secret });
-    const operator = connectOperator({
-      client: connect({ ...found, logger: silentLogger }),
-      timeoutMs: patienceMs,
-    });
-    return (await operator.health().finally(() => operator.close())).cluster;
-  };
-  /** Waits until the deadline is recorded, after which it stops moving. */
-  const deadline = async (endpoint?: string): Promise<number> => {
-    let last: number | undefined;
-    await until('the deadline', async () => {
-      const before = last;
-      last = (await status(endpoint))?.rollback?.untilMs;
-      return last !== undefined && last === before;
-    });
-    return last!;
-  };
-  const cli = async (...args: string[]) => {
-    const command = [
-      path.join(root, 'dist/cli/main.js'),
-      ...args,
-      '--bucket',
-      bucket,
-      '--timeout',
-      '60s',
-    ];
-    const env = { ...process.env, QUORATE_SECRET: secret };
-    return (await promisify(execFile)(process.execPath, command, { env })).stdout;
-  };
-  /** Moves the start of the window of release 0.7 back. */
-  const backdate = async (byMs: number) => {
-    const { bucket: objects } = await openBucket(bucket);
-    const { bytes, version } = (await objects.get(recordKey))!;
-    const record = JSON.parse(Buffer.from(bytes).toString());
-    record.laterUpgrades.find(
-      ({ release }: { release: string }) => release === 'release-0.7',
-    ).sinceMs -= byMs;
-    await objects.swap(recordKey, Buffer.from(JSON.stringify(record)), version);
-  };
-  return { folder, bucket, entry, optionsOf, open, status, deadline, cli, backdate };
-}
-
-const deploys = sized({ short: [3], full: [1, 3, 6, 10] }).flatMap((size) => [
-  [size, 'by rolling deploy'] as const,
-  [size, 'from zero'] as const,
-]);
+const deploys = sized({ short: [3], full: [1, 3, 6, 10] }).flatMap((size) =>
+  (['0.7', '0.8'] as const).flatMap((level) => [
+    [size, level, 'by rolling deploy'] as const,
+    [size, level, 'from zero'] as const,
+  ]),
+);
 
 test.for(deploys)(
-  '%i replicas under load upgrade, roll back and upgrade %s',
-  async ([size, how], context) => {
-    const { open, deadline } = await platform(context);
+  '%i replicas under load at level %s upgrade, roll back and upgrade %s',
+  async ([size, level, how], context) => {
+    const { open, deadline, status } = await platform(context);
+    if (level === '0.7') await (await open('older')).close();
     const load = new StoreLoad();
     let started = 0;
     const start = (count: number, build: Build) =>
@@ -143,8 +58,11 @@ test.for(deploys)(
       await replicas[0]!.store.finalize();
       await Promise.all(replicas.map(({ run }) => run.more(2)));
       if (build === 'new') deadlines.push(await deadline());
+      expect((await status())?.release).toBe(level);
     }
-    expect(deadlines[1]).toBeGreaterThan(deadlines[0]!);
+    // At level 0.7, the deadline is that of the window of 0.8, which these deploys leave open.
+    if (level === '0.7') expect(deadlines[1]).toBe(deadlines[0]);
+    else expect(deadlines[1]).toBeGreaterThan(deadlines[0]!);
     await Promise.all(replicas.map(({ run }) => run.stop()));
     await load.audit(replicas[0]!.store);
   },
@@ -177,13 +95,13 @@ function workOnPayments(store: Store, keys: Set<string>, pays: boolean) {
   return { flow, jobs };
 }
 
-test('runs and items of 0.6 keep their keys through an upgrade, a rollback and the end of the window', async (context) => {
+test('runs and items of 0.6 keep their keys through an upgrade, a rollback to 0.8 and the end of the window', async (context) => {
   const { open } = await platform(context);
   const ids = ['plain', 'map', 'loop', 'pushes', 'inbox'];
   const stages: [Build, object][] = [
-    ['older', {}],
+    ['oldest', {}],
     ['new', {}],
-    ['older', {}],
+    ['old', {}],
     ['new', { rollbackWindowMs: 0 }],
   ];
   const seen: string[][] = [];
@@ -199,13 +117,6 @@ test('runs and items of 0.6 keep their keys through an upgrade, a rollback and t
         tx.send(flow, 'inbox', 'e');
         tx.push(jobs, null);
       });
-    if (at === 1) {
-      const early = { code: 'native-store-required' };
-      await expect(flow.sendOrStart('inbox', 'e', null, { start: 'inbox' })).rejects.toMatchObject(
-        early,
-      );
-      await expect(flow.retry('plain', { from: 'pay', keys: 'new' })).rejects.toMatchObject(early);
-    }
     await until('every payment', () => keys.size >= 8);
     if (isLast)
       await until(
@@ -217,37 +128,6 @@ test('runs and items of 0.6 keep their keys through an upgrade, a rollback and t
     seen.push([...keys].sort());
   }
   expect(seen).toEqual(stages.map(() => seen[0]));
-});
-
-test('the copies of send-or-start events replay on 0.6, and outlast a rollback', async (context) => {
-  const { open } = await platform(context);
-  const send = (store: Store, event: string) =>
-    store.transaction((tx) => {
-      tx.push(store.workflow('flow'), null, { id: 'a', ifExists: 'replace-finished' });
-      tx.send(store.workflow('flow'), 'a', 'e', event);
-    });
-  const readOne = (store: Store) => {
-    const flow = store.workflow('flow');
-    void flow.work((_, run) => run.waitFor('e'));
-    return flow.result('a');
-  };
-  const copies = async (store: Store) => {
-    const entries = await all(store.entries({ prefix: 'quorate/unhandled/flow/' }));
-    return entries.map(({ value }) => JSON.parse(value).event).sort();
-  };
-  const [old, upgraded] = [await open('older'), await open('new')];
-  for (const event of ['read', 'dropped']) await send(upgraded, event);
-  expect(await readOne(upgraded)).toBe('read');
-  await until('the deletion of the copy', async () => (await copies(old)).length === 1);
-  await upgraded.workflow('flow').pause();
-  await send(upgraded, 'read by 0.6');
-  await upgraded.close();
-  await old.close();
-  const rolledBack = await open('older');
-  await rolledBack.workflow('flow').resume();
-  expect(await readOne(rolledBack)).toBe('read by 0.6');
-  expect(await copies(rolledBack)).toEqual(['dropped', 'read by 0.6']);
-  expect(await all(rolledBack.entries())).toEqual([]);
 });
 
 test('the deadline survives new replicas and a restore, and then ends the window', async (context) => {
@@ -262,9 +142,9 @@ test('the deadline survives new replicas and a restore, and then ends the window
   await first.close();
   await restoreCluster({ bucket, secret, force: true });
   const second = await open('new');
-  const printed = await cli('status');
+  const printed = await cli('new', 'status');
   expect(printed).toMatch(/^NAME.* ADDRESS$/m);
-  expect(printed).toContain(`0.7; a rollback is possible until ${new Date(untilMs).toISOString()}`);
+  expect(printed).toContain(`0.8; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
   await until('the end of the window', async () => (await status())?.release === '0.9');
@@ -285,7 +165,7 @@ test('without a bucket, a deadline survives restarts and upgrades, and starts an
       { dataDir, listen },
     );
     expect(await store.counter('starts').add()).toBe(++starts);
-    const hasWindow = (await status(listen))?.rollback !== undefined;
+    const hasWindow = build !== 'older' && (await status(listen))?.rollback !== undefined;
     const untilMs = hasWindow ? await deadline(listen) : undefined;
     await store.close();
     return untilMs;
@@ -321,43 +201,11 @@ test('an open window survives the next upgrade, and ends by itself at its own de
   await replica.close();
   await backdate(windowMs);
   replica = await open('new');
-  await until('the end of the older window', async () => (await status())?.release === '0.7');
+  await until('the end of the older window', async () => (await status())?.release === '0.8');
   expect(await deadline()).toBeGreaterThanOrEqual(deployedMs + windowMs);
   await replica.close();
   await expect(open('older')).rejects.toMatchObject({ code: 'version-mismatch' });
   expect(await (await open('old')).counter('deploys').get()).toBe(deploys);
-});
-
-test('an upgrade that skips a release can be rolled back to either', async (context) => {
-  const { open, status } = await platform(context);
-  for (const [at, build] of (['older', 'new', 'old', 'new', 'older'] as const).entries()) {
-    const store = await open(build);
-    expect(await store.counter('starts').add()).toBe(at + 1);
-    if (build === 'new') expect(await status()).toMatchObject({ release: '0.6', rollback: {} });
-    await store.close();
-  }
-  await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.9');
-});
-
-test('an upgrade straight from 0.6 never runs at the level of 0.7', async (context) => {
-  const { open, status, bucket } = await platform(context);
-  const older = await open('older');
-  await open('new');
-  await older.close();
-  const marks = async () => {
-    const { bytes } = (await (await openBucket(bucket)).bucket.get(recordKey))!;
-    return JSON.parse(Buffer.from(bytes).toString()).laterUpgrades ?? [];
-  };
-  await until('every window', async () => (await marks()).length === 3);
-  const [first, second] = await marks();
-  expect(first.sinceMs).toBe(second.sinceMs);
-  const levels = new Set<string | undefined>();
-  const ended = until('the end of the windows', async () =>
-    levels.add((await status())?.release).has('0.9'),
-  );
-  await Promise.all([ended, open('new', { rollbackWindowMs: 1_000 })]);
-  expect(levels).not.toContain('0.7');
 });
 
 test('a replica with rollbackWindowMs: 0 ends the window before it is ready', async (context) => {
@@ -373,10 +221,10 @@ test('after finalize --release, the older release runs only as a client', async 
   const old = await open('old');
   const client = await open('old', { role: 'client' });
   const upgraded = await open('new', { voters: 1, standbys: 0 });
-  await expect(cli('finalize', '--release')).rejects.toThrow('finish the deploy first');
+  await expect(cli('new', 'finalize', '--release')).rejects.toThrow('finish the deploy first');
   await old.close();
   await until('the window', async () => (await status())?.rollback?.untilMs !== undefined);
-  expect(await cli('finalize', '--release')).toContain('has ended');
+  expect(await cli('new', 'finalize', '--release')).toContain('has ended');
   expect(await client.counter('n').add()).toBe(1);
 
   const warnings: string[] = [];
@@ -432,43 +280,4 @@ test('a member of the previous release can claim the backup until the window has
   await run('old');
   await run('new', { rollbackWindowMs: 0 });
   await expect(run('old')).rejects.toMatchObject({ code: 'format-too-new' });
-});
-
-test('a canary cannot add a group beside members of 0.6', async (context) => {
-  const { entry, optionsOf } = await platform(context);
-  const start = async (build: Build) => {
-    const { openMember, machine } = await entry(build, 'index');
-    const member = await openMember(optionsOf({}));
-    onTestFinished(() => member.close());
-    return {
-      member,
-      open: (name: string) => member.group(name, machine({ state: {}, commands: {} })),
-    };
-  };
-  const old = await start('older');
-  await old.open('first');
-  await old.member.ready();
-  const canary = await start('new');
-  await canary.open('first');
-  await expect(canary.open('second')).rejects.toMatchObject({ code: 'version-mismatch' });
-  expect(old.member.groups()).toHaveLength(1);
-});
-
-test('channels reject beside an older member, and work during the window', async (context) => {
-  const { open, deadline } = await platform(context);
-  const old = await open('oldest');
-  const channel = (await open('new')).channel('c');
-  const messages = channel.subscribe();
-  await expect(channel.publish(1)).rejects.toMatchObject({ code: 'version-mismatch' });
-  await old.close();
-  await deadline();
-  await channel.publish(2);
-  expect((await messages.next()).value).toEqual({ value: 2 });
-  await open('oldest');
-  await until('the rollback to stop channels', () =>
-    channel.publish(3).then(
-      () => false,
-      ({ code }) => code === 'version-mismatch',
-    ),
-  );
 });

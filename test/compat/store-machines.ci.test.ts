@@ -1,4 +1,4 @@
-/** A replica of release 0.7 and a current one share a machine, on a server of either. */
+/** A replica of the latest release and a current one share a machine, on a server of either. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { latin1 } from '../../src/base/latin1.ts';
@@ -7,7 +7,7 @@ import * as currentServer from '../../src/server.ts';
 import * as current from '../../src/store.ts';
 import { startServer } from '../etcd/in-process-server.ts';
 import { patientStore } from '../processes/waiting.ts';
-import { releasedCheckout } from './released.ts';
+import { latestRelease, releasedCheckout } from './released.ts';
 
 async function openReplica(library: typeof current, endpoints: string) {
   const store = library.connectStore({ ...patientStore, endpoints, logger: silentLogger });
@@ -27,15 +27,15 @@ async function openReplica(library: typeof current, endpoints: string) {
   return { store, open, wallets: await open() };
 }
 
-test.for(['0.7', 'this release'])(
+test.for(['the latest release', 'this release'])(
   'they share keys and changes on a server of %s',
   async (release, context) => {
-    const checkout = await releasedCheckout(context, '01d60b18');
+    const checkout = await releasedCheckout(context, latestRelease);
     const load = (name: string) => import(join(checkout, `dist/src/${name}.js`));
     const { server, endpoint, stop } = await startServer(
       [],
       {},
-      release === '0.7' ? await load('server') : currentServer,
+      release === 'the latest release' ? await load('server') : currentServer,
     );
     onTestFinished(stop);
     const [old, now] = [
@@ -71,10 +71,10 @@ test.for(['0.7', 'this release'])(
     for (const prefix of ['', 'no-'])
       expect((await stored(`${prefix}bob`)).value).toEqual((await stored(`${prefix}ada`)).value);
     expect((await view.next()).value).toBe(100);
-    expect(await credit(now, 'other', 'ada')).toBe(100);
-    expect(await credit(now, 'other', 'bob')).toEqual(['invalid-input', undefined]);
+    for (const key of ['ada', 'bob'])
+      expect(await credit(now, 'other', key)).toEqual(['invalid-input', undefined]);
 
-    // A job's key goes from 0.7 to this release, which holds and shortens it, and back.
+    // A job's key goes from the latest release to this one, which holds and shortens it, and back.
     await credit(old, 'joe', 'job');
     const written = await stored('job');
     let held = written;

@@ -1,5 +1,5 @@
 /**
- * Rolling upgrades of each release's members under load. Every kind of state is preserved, and new
+ * Rolling upgrades of the latest release's members under load. Every kind of state is preserved, and new
  * features activate once all members support them.
  */
 
@@ -15,7 +15,7 @@ import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { Load } from './load.ts';
 import { defineMachines, values } from './machines.mjs';
-import { type Release, releasedCheckout } from './released.ts';
+import { latestRelease, releasedCheckout } from './released.ts';
 import { type Length, rollout } from './rollout.ts';
 
 const names = ['a', 'b', 'c'];
@@ -26,9 +26,9 @@ function newFolder(): string {
   return folder;
 }
 
-export async function upgradeEmbedded(context: TestContext, release: Release, length: Length) {
+export async function upgradeEmbedded(context: TestContext, length: Length) {
   const commands = length === 'long' ? 20 : 3;
-  const released = await releasedCheckout(context, release);
+  const released = await releasedCheckout(context, latestRelease);
   const folder = newFolder();
   const ports = await freePorts(names.length);
   const peers = names.map((name, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
@@ -65,7 +65,7 @@ export async function upgradeEmbedded(context: TestContext, release: Release, le
     await client.memory.commands.put(['load', n]);
     await client.disk.commands.put(['load', n]);
   });
-  for (const [i, checkout] of rollout(release, released, length)) {
+  for (const [i, checkout] of rollout(released, length)) {
     await load.more(commands);
     expect(await members[i]!.end('SIGTERM')).toBe(0);
     await load.more(commands);

@@ -13,7 +13,7 @@ import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { Load } from './load.ts';
-import { type Release, releasedCheckout } from './released.ts';
+import { latestRelease, releasedCheckout } from './released.ts';
 import { type Length, rollout } from './rollout.ts';
 
 const names = ['a', 'b', 'c'];
@@ -117,9 +117,9 @@ function storeBytes(dataDir: string): number {
   return files.reduce((sum, file) => sum + (sizeOf(file) ?? 0), 0);
 }
 
-export async function upgradeServers(context: TestContext, release: Release, length: Length) {
+export async function upgradeServers(context: TestContext, length: Length) {
   const commands = length === 'long' ? 20 : 3;
-  const released = await releasedCheckout(context, release);
+  const released = await releasedCheckout(context, latestRelease);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const ports = await freePorts(2 * names.length);
@@ -188,7 +188,7 @@ export async function upgradeServers(context: TestContext, release: Release, len
   const stop = new AbortController();
   onTestFinished(() => stop.abort());
   const watching = watch(new Asking(urls.toReversed(), true), seen, stop.signal);
-  for (const [i, checkout] of rollout(release, released, length)) {
+  for (const [i, checkout] of rollout(released, length)) {
     if (checkout === released && bulkRevision === undefined) {
       // Enough for the upgraded members to flush to their stores, not only to their logs.
       await putBulk(urls);

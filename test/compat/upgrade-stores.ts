@@ -5,25 +5,21 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, type TestContext, vi } from 'vitest';
 import { ByteReader } from '../../src/base/binary.ts';
-import type { KvMachine } from '../../src/kv/machine.ts';
-import { leaderRequestKinds } from '../../src/kv/proposer.ts';
+import { KvMachine } from '../../src/kv/machine.ts';
 import type { kvService } from '../../src/kv/service.ts';
-import { decodeForwarded } from '../../src/kv/store/forwarded-request.ts';
 import { countPrefix, recordPrefix } from '../../src/mvcc/layout.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
-import { messageKinds } from '../../src/primitives/native/protocol.ts';
-import type { Store } from '../../src/store.ts';
+import { openStore, type Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
-import { all } from '../store/support/virtual-cluster.ts';
-import { type Release, releasedCheckout } from './released.ts';
+import { latestRelease, type Release, releasedCheckout } from './released.ts';
 import { type Length, rollout } from './rollout.ts';
 import { StoreLoad } from './store-load.ts';
 
 const current = path.resolve(import.meta.dirname, '../..');
 const patient = { logger, timeoutMs: 60_000 };
 
-async function startReleased(context: TestContext, release: Release, options: object = {}) {
+async function startReleased(context: TestContext, release: Release) {
   const released = await releasedCheckout(context, release);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -33,12 +29,13 @@ async function startReleased(context: TestContext, release: Release, options: ob
   }));
   const entry = (checkout: string, name: string) =>
     import(pathToFileURL(path.join(checkout, `dist/src/${name}.js`)).href);
-  const open = async (at: number, checkout: string): Promise<Store> => {
-    const { openStore } = await entry(checkout, 'store');
+  const open = async (at: number, checkout?: string): Promise<Store> => {
+    const opener: typeof openStore = checkout
+      ? (await entry(checkout, 'store')).openStore
+      : openStore;
     const dataDir = path.join(folder, `${at}`);
-    const store: Store = await openStore({
+    const store: Store = await opener({
       ...patient,
-      ...options,
       name: `m${at}`,
       dataDir,
       peers,
@@ -62,8 +59,8 @@ async function startReleased(context: TestContext, release: Release, options: ob
 }
 
 /** No store operation may be lost or duplicated. */
-export async function upgradeStores(context: TestContext, release: Release, length: Length) {
-  const { released, stores, open, connect } = await startReleased(context, release);
+export async function upgradeStores(context: TestContext, length: Length) {
+  const { released, stores, open, connect } = await startReleased(context, latestRelease);
   const load = new StoreLoad();
   // Both clients run against released, mixed and upgraded members.
   const clients = [await connect(released), await connect(current)];
@@ -71,7 +68,7 @@ export async function upgradeStores(context: TestContext, release: Release, leng
   const loads = [...stores, ...clients].map((store, at) => load.run(store, `g${at}`));
   const progress = () => Promise.all(loads.map((each) => each.more(length === 'long' ? 3 : 1)));
   const longKey = (step: number): string => `${'k'.repeat(50_000)}${step}`;
-  const steps = rollout(release, released, length);
+  const steps = rollout(released, length);
   for (const [step, [at, checkout]] of steps.entries()) {
     await progress();
     await stores[at]!.put(longKey(step), `${step}`);
@@ -97,59 +94,25 @@ export async function replayStoreLog(context: TestContext, release: Release) {
   const loads = stores.map((store, at) => load.run(store, `g${at}`));
   await stores[0]!.put('k'.repeat(200_000), 'long', { ttlMs: 3_600_000 });
   await Promise.all(loads.map((each) => each.more(10).then(() => each.stop())));
-  await stores[2]!.close();
-  // Without its store, the member rebuilds the state from the first entry of its log.
-  rmSync(path.join(folder, '2/store'), { recursive: true });
-  stores[2] = await open(2, current);
-  await expectSameState(stores);
-  await load.audit(stores[2]);
-  await expectSameState(stores);
-}
-
-/** A follower of release 0.4 commits its own writes, under a leader of that release and a current one. */
-export async function mixWithFollowerCommit(context: TestContext) {
-  const { stores, open } = await startReleased(context, 'a8fd7da8', {
-    settings: { spreadLeadersMs: Number.POSITIVE_INFINITY },
+  const { machine } = partsOf(stores[0]!);
+  const [{ appliedIndex }, released] = [machine, stateOf(machine)];
+  await Promise.all(stores.map((store) => store.close()));
+  // Without its store, a member rebuilds the state from the first entry of its log.
+  for (const at of [1, 2]) rmSync(path.join(folder, `${at}/store`), { recursive: true });
+  const replayed: ReturnType<typeof stateOf>[] = [];
+  const { apply } = KvMachine.prototype;
+  const spy = vi.spyOn(KvMachine.prototype, 'apply');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: KvMachine, command, entry) {
+    const outcome = apply.call(this, command, entry);
+    if (entry.index === appliedIndex) replayed.push(stateOf(this));
+    return outcome;
   });
-  await stores[2]!.close();
-  stores[2] = await open(2, current);
-  const [writer, reader] = [stores[1]!, stores[2]];
-  await reader.counter('rounds').add();
-  // A member with a watch reads its own state, at an index that the leader may only have announced.
-  const watching = new AbortController();
-  const watched = Promise.allSettled([
-    all(reader.watch({ key: 'unchanged', signal: watching.signal })),
-  ]);
-  // The release asks for announcements only over slow links and on an idle machine, so ask for it.
-  const { proposer } = partsOf(writer);
-  const callLeader = proposer.callLeader.bind(proposer);
-  let announced = 0;
-  vi.spyOn(proposer, 'callLeader').mockImplementation((payload, options) => {
-    const hasSender = payload[0] === leaderRequestKinds.storeWithSender;
-    if (hasSender && decodeForwarded(payload).request[0] === messageKinds.commands) {
-      payload[0] = leaderRequestKinds.storeAnnounced;
-      announced++;
-    }
-    return callLeader(payload, options);
-  });
-  for (const leader of [stores[0]!, reader]) {
-    const { id } = partsOf(leader).member;
-    await partsOf(reader).proposer.group.transferLeadership(id);
-    await until('the writer to follow', () => proposer.leadership.leader === id);
-    await proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe));
-    announced = 0;
-    const rounds = async (): Promise<void> => {
-      for (let round = 0; round < 25; round++) {
-        const sum = await writer.counter('rounds').add();
-        expect(await reader.counter('rounds').get()).toBeGreaterThanOrEqual(sum);
-      }
-    };
-    await Promise.all([rounds(), rounds(), rounds(), rounds()]);
-    expect(announced).toBeGreaterThan(0);
-  }
-  expect(await stores[0]!.counter('rounds').get()).toBe(201);
-  watching.abort();
-  await watched;
+  const upgraded = await Promise.all([1, 2].map((at) => open(at)));
+  for (const store of upgraded) load.work(store);
+  await load.audit(upgraded[0]!);
+  expect(replayed).toEqual([released, released]);
+  await expectSameState([...upgraded, await open(0)]);
 }
 
 const partsOf = (store: Store) => (store.served!.kv as ReturnType<typeof kvService>).parts;

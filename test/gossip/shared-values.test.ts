@@ -1,8 +1,6 @@
 /** Shared values through leaves, returns, wrong clocks and limits, on virtual time. */
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { GossipConfig } from '../../src/gossip/api.ts';
-import { decodeMessage, encodeMessage } from '../../src/gossip/values/message.ts';
-import { ValuesReplica } from '../../src/gossip/values/replica.ts';
 import { SimulatedAgents } from './simulated-agents.ts';
 
 const dayMs = 86_400_000;
@@ -19,18 +17,6 @@ async function cluster(size: number, config: GossipConfig = {}) {
   await sim.pass(2_000);
   const [a, b, c, d] = members;
   return { sim, start, a: a!, b: b!, c: c!, d: d! };
-}
-
-/** Removes the reports from all replies, as if every peer ran release 0.7. */
-function withoutReports(): void {
-  const { receive } = ValuesReplica.prototype;
-  const spy = vi.spyOn(ValuesReplica.prototype, 'receive');
-  onTestFinished(() => spy.mockRestore());
-  spy.mockImplementation(function (this: ValuesReplica, bytes) {
-    const { from, message } = decodeMessage(bytes);
-    if ('report' in message) Object.assign(message, { report: undefined });
-    return receive.call(this, encodeMessage({ from, message }));
-  });
 }
 
 describe('leave()', () => {
@@ -161,17 +147,6 @@ describe('pullValues()', () => {
     const b = await sim.start('b', ['a']);
     await expect(sim.settle(b.pullValues(), 70_000)).rejects.toThrow('such as "mute"');
   });
-
-  test('settles for one member of 0.7 if another never responds', async () => {
-    withoutReports();
-    const { sim, start, a } = await cluster(1);
-    a.map.set('setting', 1);
-    await sim.start('mute', ['a'], { tags: { 'quorate-values': '1' } });
-    const b = await start('b');
-    expect(await sim.settle(b.gossip.pullValues(), 70_000)).toBe('a');
-    expect(b.map.get('setting')).toBe(1);
-    expect(sim.warnings).toEqual([expect.stringMatching(/^b: could not pull.*"mute"/)]);
-  });
 });
 
 describe('a wrong clock', () => {
@@ -218,18 +193,6 @@ describe('a wrong clock', () => {
     await sim.pass(60_000);
     expect(sim.warnings.filter((line) => line.includes('keys'))).toEqual([
       expect.stringMatching(/^b: shared values written here lose.*\["m\/k"\]/),
-    ]);
-  });
-
-  test('that stays ahead is reported to the writer beside members of 0.7', async () => {
-    withoutReports();
-    const { sim, b } = await cluster(3);
-    b.map.set('taken', 1);
-    sim.setClockError('b', dayMs);
-    b.map.set('k', 1);
-    await sim.pass(120_000);
-    expect(sim.warnings.filter((line) => line.startsWith('b:'))).toEqual([
-      expect.stringMatching(/release 0.7.*\["m\/k"\]/),
     ]);
   });
 

@@ -8,7 +8,7 @@ import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';
 
-const feature = 'release-0.5';
+const feature = 'release-0.9';
 
 /** Records whether the feature was active for each command. */
 class Noting implements Machine {
@@ -62,6 +62,7 @@ test('a cluster feature activates once all members have reported support, at the
   await propose();
   world.runFor(5000);
   expect(['a', 'b'].map(knows)).toEqual([false, false]);
+  expect(members.get('a')!.engine.isAtMinimumLevel).toBe(true);
   start('c');
   await world.settleUntil(() => names.every(knows), { limitMs: 60_000 });
   for (let n = 0; n < 20; n++) await propose();

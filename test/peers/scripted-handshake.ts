@@ -45,7 +45,7 @@ export const helloOf = (changes: Partial<Hello> = {}): Uint8Array =>
     to: 1,
     secret: false,
     callsOnly: false,
-    features: ['later'],
+    features: ['release-0.8', 'later'],
     nonce: new Uint8Array(16).fill(3),
     ...changes,
   });

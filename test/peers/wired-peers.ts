@@ -4,6 +4,7 @@
  */
 
 import type { QuorateError } from '../../src/base/errors.ts';
+import { knownFeatures } from '../../src/base/features.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { CallResult, IncomingRequest } from '../../src/engine/peers/calls.ts';
 import type { PeerRecord, Self } from '../../src/engine/peers/handshake.ts';
@@ -83,7 +84,7 @@ export class WiredProcess implements PeerHandler {
       clusterId,
       member,
       incarnation,
-      features: options.features ?? [],
+      features: options.features ?? knownFeatures,
       mac: secret === undefined ? undefined : [secret].flat().map((each) => keyedHash(each)),
     };
     this.#network = network;

@@ -75,7 +75,7 @@ cases<[Deploy, string | undefined]>(
       { own: 'a', found: '', clients: undefined },
       undefined,
     ],
-    'release 0.4 uses the old one': [{ found: 'b' }, 'ba'],
+    'one that reports none uses the old one': [{ found: 'b' }, 'ba'],
     'a member does not encrypt yet': [{ other: [], found: '' }, ''],
     'a member has dropped its keys': [{ other: [], found: 'a' }, 'ab'],
   },

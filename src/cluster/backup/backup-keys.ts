@@ -105,7 +105,7 @@ export function sharedKeys(
   if (others.some(({ report }) => report === undefined || report.keyIds === null)) return undefined;
   // Don't delay the backup for the clients if there is nothing to choose from.
   if (candidateKeyIds === undefined && (keys.length > 1 || found === '')) return undefined;
-  // A replica of release 0.4 doesn't report its keys, but has the one that it uploads with.
+  // A replica that reports no keys is taken to have the one that the backup uses.
   const assumed = found === undefined ? ids : ids.filter((_, at) => keys[at] === found);
   const reported = [...others.map(({ report }) => report!.keyIds), ...(candidateKeyIds ?? [])];
   const lists = reported.map((list) => list ?? assumed);

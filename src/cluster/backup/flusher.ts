@@ -52,14 +52,14 @@ export class Flusher {
     return ticket?.startsWith(this.#prefix) === true;
   }
 
-  /** The coordinator uploads. This member steps in if that runs release 0.4, or cannot use the bucket. */
+  /** The coordinator uploads. This member steps in if that cannot use the bucket. */
   async route(
     request: FlushRequest,
     askCoordinator: AskCoordinator,
     access: { readonly isHealthy: boolean },
   ): Promise<FlushProgress> {
     const { ticket, canWait } = request;
-    if (this.#member.leads || !this.#member.has('flushes')) return this.answer(ticket, canWait);
+    if (this.#member.leads) return this.answer(ticket, canWait);
     if (this.hasIssued(ticket)) return this.#answerBeside(request, askCoordinator);
     const progress = await askCoordinator(ticket);
     const stepsIn = progress.failure !== undefined && access.isHealthy;

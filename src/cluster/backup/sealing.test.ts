@@ -128,11 +128,3 @@ cases<[() => unknown, number, number, string]>(
     rig.expectLog(`${level}: some expired objects of the backup are left for the next run err=`);
   },
 );
-
-test('a store that has not activated release 0.5 stays readable for 0.4', async (rig) => {
-  const { fake, init } = sealing(rig);
-  fake.releases = ['release-0.4'];
-  await prepareSeal(init, async () => seal);
-  await fake.close();
-  expect(rig.record).toMatchObject({ state: 'sealed', format: 1 });
-});

@@ -76,7 +76,6 @@ export async function prepareSeal(
 async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
   const { ports, member, records, record: own, deadlineMs } = init;
   assert(member.stopped.aborted, 'the record is sealed while its member may still serve');
-  const isUpgraded = member.has('upgraded-record') || undefined;
   // An older store fails while its claim is provisional, and its clients must be able to read the
   // record. An older `openMember()` confirms its claim before it opens any group.
   const ended = windowedReleases
@@ -86,7 +85,7 @@ async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
     const others = marksOf(found).filter((mark) =>
       ended.every(({ release }) => release !== mark.release),
     );
-    return { ...found, isUpgraded, ...fieldsOf([...ended, ...others]) };
+    return { ...found, isUpgraded: true, ...fieldsOf([...ended, ...others]) };
   };
   const change: RecordChange = (found) => sealed(found && marked(found), own, backup);
   const timeoutMs = deadlineMs - member.nowMs();

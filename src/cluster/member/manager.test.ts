@@ -1,4 +1,4 @@
-import { expect, vi } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { endpointOf, FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { applicationOf, fakeDirectory } from '../../../test/cluster/unit/parts.ts';
 import {
@@ -37,6 +37,7 @@ import type { ClusterRecord, Seal } from '../record/record.ts';
 import { Lifecycle } from '../replica/lifecycle.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { Manager, type ManagerInit } from './manager.ts';
+import { MemberControl } from './member-control.ts';
 
 function managing(rig: Rig, fake: FakeMember, more: Partial<ManagerInit> = {}) {
   if (rig.record === undefined) rig.store();
@@ -167,27 +168,34 @@ test('a follower responds about itself, and forwards the rest once', async (rig)
   }
 });
 
-cases<[(fake: FakeMember) => unknown, barriers: number]>(
-  'every replica is admitted if the leader %s',
-  {
-    'is unmanaged': [(fake) => fake.respond.mockImplementation(rejecting('unknown-command')), 0],
-    'runs an older release': [(fake) => fake.releases.splice(0), 3],
-  },
-  async (rig, change, barriers) => {
-    const fake = follower(rig);
-    const { send } = managing(rig, fake, noBucket);
-    change(fake);
-    const verdict = { clusterId: 7, endpoints: [1, 2, 3].map(endpointOf) };
-    expect(await send({ type: 'status' })).toEqual(verdict);
-    expect(await send(applicationOf({ joins: 'never' }))).toEqual(verdict);
-    expect(await send(applicationOf())).toEqual({ ...verdict, admittedAs: 'new' });
-    expect(await send(applicationOf({ names: ['m2', 'other'] }))).toHaveProperty(
-      'admittedAs',
-      'other',
-    );
-    expect(fake.barrier).toHaveBeenCalledTimes(barriers);
-  },
-);
+test('every replica is admitted if the leader is unmanaged', async (rig) => {
+  const fake = follower(rig);
+  const { send } = managing(rig, fake, noBucket);
+  fake.respond.mockImplementation(rejecting('unknown-command'));
+  const verdict = { clusterId: 7, endpoints: [1, 2, 3].map(endpointOf) };
+  expect(await send({ type: 'status' })).toEqual(verdict);
+  expect(await send(applicationOf({ joins: 'never' }))).toEqual(verdict);
+  expect(await send(applicationOf())).toEqual({ ...verdict, admittedAs: 'new' });
+  expect(await send(applicationOf({ names: ['m2', 'other'] }))).toHaveProperty(
+    'admittedAs',
+    'other',
+  );
+});
+
+test('an applicant of a release before 0.8 is rejected with the upgrade step', async (rig) => {
+  const { send } = managing(rig, follower(rig), noBucket);
+  const application = applicationOf({ releases: ['release-0.7'] });
+  await fails(send(application), 'version-mismatch: …upgrade every process to 0.8 first');
+});
+
+test('a member stops if the coordinator holds the level below the minimum', async (rig) => {
+  const fake = follower(rig, { status: { release: '0.6', rollback: { untilMs: 1 } } });
+  const stop = vi.spyOn(MemberControl.prototype, 'stop').mockImplementation(() => {});
+  onTestFinished(() => stop.mockRestore());
+  const { send } = managing(rig, fake, noBucket);
+  await fails(send({ type: 'status' }), 'version-mismatch: …quorate finalize --release');
+  expect(stop).toHaveBeenCalledOnce();
+});
 
 const failing = { ticket: 't', failure: 'down' };
 
@@ -201,7 +209,6 @@ cases<[FlushProgress, (fake: FakeMember, rig: Rig) => unknown, uploads: boolean]
       (_, rig) => Object.assign(rig.records.access, { isHealthy: false }),
       false,
     ],
-    'the coordinator runs release 0.4': [{}, (fake) => fake.releases.splice(1), true],
     'this member has just been elected': [
       {},
       (fake) => Object.assign(fake.system, { leader: 1 }),

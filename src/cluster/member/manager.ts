@@ -6,6 +6,7 @@
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
+import { lowLevelError } from '../../base/minimum-level.ts';
 import { noLeaderError } from '../../engine/errors.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
 import { readAnchor } from '../../kv/store/clock-anchor.ts';
@@ -37,6 +38,7 @@ import { messageOf } from '../replica/notices.ts';
 import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
+import { levelState } from '../upgrade/level-check.ts';
 import { type ClosingMember, reportIfFailed, reportNotLeft } from './closing-reports.ts';
 import { depart, logLastHashes } from './departure.ts';
 import { DiskWatch, type StoreSpace } from './disk-watch.ts';
@@ -381,7 +383,9 @@ export class Manager implements MemberManager {
     if (blockedMs > 0) this.#trustsSilenceAtMs = member.nowMs() + calmMs / 2;
     if (member.nowMs() >= this.#trustsSilenceAtMs) bucket?.keeper.check();
     member.search.step();
-    this.#coordinator = member.leads ? (this.#coordinator ?? this.#newCoordinator()) : undefined;
+    this.#coordinator = member.coordinates
+      ? (this.#coordinator ?? this.#newCoordinator())
+      : undefined;
     const isBusy = !member.isFrozen && this.#coordinator?.step(blockedMs) === true;
     const view = this.#coordinator?.view;
     bucket?.step(view);
@@ -472,7 +476,7 @@ export class Manager implements MemberManager {
     }
     if (member.isFrozen)
       throw new QuorateError('no-leader', 'the last member is sealing the backup');
-    if (member.leads) {
+    if (member.coordinates) {
       this.#coordinator ??= this.#newCoordinator();
       const isOwn = request.type === 'ask' && request.id.startsWith(`${member.id}-`);
       const delay = isOwn ? undefined : bucket?.delayFor(request);
@@ -480,13 +484,14 @@ export class Manager implements MemberManager {
       const verdict = this.#coordinator.answer(isBarred ? { ...request, joins: 'never' } : request);
       return delay ? { ...verdict, pending: delay.reason, lacksBackup: isBarred } : verdict;
     }
-    if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
-    // A member that is still joining may only be behind, and must not admit others on that basis.
-    if (request.type === 'apply' && !member.has('assigned-voters'))
-      await member.confirmQuorum(forwardMsMax);
-    if (!member.has('assigned-voters')) return unmanagedVerdict(member, request);
+    if (leader === NO_MEMBER || member.leads || isForwarded)
+      throw noLeaderError(SYSTEM_GROUP, leader);
     try {
-      return await member.call(leader, { ...request, isForwarded: true }, forwardMsMax);
+      const forwarded = { ...request, isForwarded: true };
+      const verdict = await member.call<Verdict>(leader, forwarded, forwardMsMax);
+      if (levelState(verdict) !== 'held') return verdict;
+      member.stop(lowLevelError());
+      throw lowLevelError();
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'unknown-command') throw error;
       return unmanagedVerdict(member, request);

@@ -187,19 +187,17 @@ cases<[Partial<RoleView>]>(
   'a confirmation names no voter %s',
   {
     'before the assignment is settled': [{ isSettled: false }],
-    'before the upgrade': [{ isUpgraded: false }],
     'of two': [{ roles: { revision: 1, voters: [1, 2] } }],
     'before the assignment': [{ roles: { revision: 0 } }],
   },
   async (rig, change) => {
-    const { bucket, view, fake } = await claiming(rig);
-    fake.releases = ['release-0.4'];
+    const { bucket, view } = await claiming(rig);
     await bucket.confirm({ ...view, ...change });
-    const { sole, pair, isUpgraded = false } = rig.record!;
+    const { sole, pair, isUpgraded } = rig.record!;
     expect([sole, pair, isUpgraded, bucket.firstBackup.isDue]).toEqual([
       undefined,
       undefined,
-      change.isUpgraded ?? true,
+      true,
       false,
     ]);
     rig.expectLog('info: started an epoch');

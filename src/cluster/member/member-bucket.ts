@@ -67,7 +67,7 @@ const advanceTtlMsMax = 60_000;
 /** Longer than a usual rolling deploy's step. */
 const noLeaseMsMax = 30_000;
 const notRecovering =
-  "`cluster.recover: 'auto'` is not in effect yet: every member must run 0.5 with that option. A dead member counts until `cluster.forgetAfterMs` has passed";
+  "`cluster.recover: 'auto'` is not in effect yet: every member must have that option. A dead member counts until `cluster.forgetAfterMs` has passed";
 const unconfirmed = 'the store has not been started in the bucket yet';
 
 export class MemberBucket {
@@ -224,12 +224,11 @@ export class MemberBucket {
 
   /** Only the coordinator knows the members' keys. Another member continues with the key that it chose. */
   #sharedKeys(view: RoleView | undefined): readonly string[] | undefined {
-    const { settings, member } = this.#init;
+    const { settings } = this.#init;
     const found = this.#latestKey;
     const { keys } = settings;
     if (this.keyIds === undefined) return undefined;
-    const polls = view !== undefined && member.has('assigned-voters');
-    if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view);
+    if (view !== undefined) return sharedKeys({ keys, ids: this.keyIds, found }, view);
     if (found === '') return [];
     return found ? [found, ...keys] : keys;
   }

@@ -2,7 +2,6 @@
  * The one interface through which this folder observes and steers a member. Apart from its two helpers,
  * own-state.ts and leader-search.ts, nothing else here touches the engine.
  */
-import { type Behaviour, releaseOf } from '../../base/behaviours.ts';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { hasRelease, type Release } from '../../base/features.ts';
@@ -73,6 +72,11 @@ export class MemberControl {
     return this.#systemReplica.role === 'leader';
   }
 
+  /** Whether it leads, and has lifted older data to the minimum level. */
+  get coordinates(): boolean {
+    return this.leads && this.#engine.isAtMinimumLevel;
+  }
+
   /** Whether `system` includes everything that earlier leaders have committed. */
   get isSystemCurrent(): boolean {
     return this.#systemReplica.appliedTerm === this.#systemReplica.raft.core.term;
@@ -128,10 +132,6 @@ export class MemberControl {
 
   nowMs(): number {
     return this.#member.nowMs();
-  }
-
-  has(behaviour: Behaviour): boolean {
-    return this.knows(releaseOf(behaviour));
   }
 
   knows(release: Release): boolean {
@@ -244,7 +244,7 @@ export class MemberControl {
   logHashes(): boolean {
     const replicas = [...this.#engine.replicas()];
     const isLogged = ({ id, appliedIndex }: Replica) => this.#engine.hashes.log(id, appliedIndex);
-    if (!this.has('logged-hashes') || replicas.filter(isLogged).length === replicas.length)
+    if (!this.#engine.isAtMinimumLevel || replicas.filter(isLogged).length === replicas.length)
       return true;
     this.#member.wake();
     return false;

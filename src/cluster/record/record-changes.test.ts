@@ -14,7 +14,7 @@ const replacement = { recovery: { archive: 'a', restores: 0 }, archive: 'b', now
 const ownChanges: Record<string, (found: ClusterRecord) => ClusterRecord | undefined> = {
   name: (found) => changes.named(found, at, [1, 2]),
   release: (found) => changes.released(found, at, release),
-  takeover: (found) => changes.takenOver(found, 7, takeover, true),
+  takeover: (found) => changes.takenOver(found, 7, takeover),
   seal: (found) => changes.sealed(found, running, { groups: [] }),
   renewal: (found) => changes.renewed(found, { ...at, mayCreate: true }, () => terms),
 };
@@ -34,16 +34,16 @@ test('a release defeats delayed writes for its assignment, and a rival release',
   expect(released).toMatchObject({ sole: 1, pair: undefined, lease: undefined });
   for (const name of ['name', 'release', 'renewal'])
     expect(ownChanges[name]!(released)).toBeUndefined();
-  expect(changes.takenOver(released, 7, { by: 2, evicted: 1 }, true)).toBeUndefined();
+  expect(changes.takenOver(released, 7, { by: 2, evicted: 1 })).toBeUndefined();
   expect(changes.isReleased(released, at, release)).toBe(true);
   expect(changes.isReleased(released, at, { keeps: [2], endsLease: false })).toBe(false);
   expect(changes.isReleased(running, at, { keeps: [1, 2], endsLease: false })).toBe(false);
 });
 
 test('a takeover blocks the other voter and every change of the voters, until it is finished', () => {
-  const taken = changes.takenOver(running, 7, takeover, true)!;
+  const taken = changes.takenOver(running, 7, takeover)!;
   const later = { clusterId: 7, revision: 9 };
-  expect(changes.takenOver(taken, 7, { by: 2, evicted: 1 }, true)).toBeUndefined();
+  expect(changes.takenOver(taken, 7, { by: 2, evicted: 1 })).toBeUndefined();
   expect(changes.released(taken, later, release)).toBeUndefined();
   expect(changes.isReleased(taken, at, release)).toBe(false);
   expect(changes.named(taken, later, [1, 2])).toBeUndefined();
@@ -80,7 +80,7 @@ const holder = { id: 1, name: 'n', address: 'n:1' };
 
 test('each change leads to the state that the diagram shows', () => {
   const claimed = changes.claimed(sealed, claim, holder, undefined);
-  const taken = changes.takenOver(running, 7, takeover, true);
+  const taken = changes.takenOver(running, 7, takeover);
   const records = [undefined, sealed, claimed, running, taken, changes.revoked(running, running)];
   expect(records.map(changes.recordState).join()).toBe(
     'missing,sealed,claimed,running,taking-over,recovering',
@@ -137,10 +137,9 @@ test('one confirmation starts the epoch, with a new revision unless the cluster 
 
 test('a takeover names its winner only if every member knows that, and happens once', () => {
   const taken = { ...running, epoch: 2, revision: 3, pair: undefined, takeover };
-  expect(changes.takenOver(running, 7, takeover, false)).toEqual(taken);
-  expect(changes.takenOver(running, 7, takeover, true)).toEqual({ ...taken, sole: 1 });
-  expect(changes.takenOver({ ...taken, sole: 1 }, 7, takeover, true)).toBeUndefined();
-  expect(changes.takenOver(running, 7, { by: 1, evicted: 3 }, true)).toBeUndefined();
+  expect(changes.takenOver(running, 7, takeover)).toEqual({ ...taken, sole: 1 });
+  expect(changes.takenOver({ ...taken, sole: 1 }, 7, takeover)).toBeUndefined();
+  expect(changes.takenOver(running, 7, { by: 1, evicted: 3 })).toBeUndefined();
   expect(changes.takeoverFinished(running, at, 1)).toBeUndefined();
   expect(changes.takeoverFinished(taken, at, 2)).toEqual({ ...taken, takeover: undefined });
 });

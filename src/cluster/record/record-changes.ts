@@ -175,16 +175,8 @@ export interface Takeover {
   readonly evicted: MemberId;
 }
 
-/**
- * Lets a named voter continue without the other, in a new epoch.
- * @param mayNameSole whether every member knows `sole`
- */
-export function takenOver(
-  found: Found,
-  clusterId: number,
-  takeover: Takeover,
-  mayNameSole: boolean,
-): Found {
+/** Lets a named voter continue without the other, in a new epoch. */
+export function takenOver(found: Found, clusterId: number, takeover: Takeover): Found {
   const { by, evicted } = takeover;
   if (!isOwn(found, clusterId) || found.takeover?.evicted === evicted) return undefined;
   if (!names(found, by) || (found.sole !== by && !names(found, evicted))) return undefined;
@@ -193,7 +185,7 @@ export function takenOver(
     epoch: found.epoch + 1,
     revision: found.revision + 1,
     pair: undefined,
-    sole: mayNameSole ? by : undefined,
+    sole: by,
     takeover,
   };
 }

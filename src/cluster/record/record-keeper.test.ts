@@ -194,8 +194,6 @@ test('the record is relayed while the own bucket fails', async (rig) => {
     keeper.update(() => undefined, 50),
     'bucket-failed: …within 50 ms',
   );
-  fake.releases = ['release-0.4'];
-  expect(relayRoutes(fake.control)).toEqual([]);
 });
 
 test("a member relays only its own cluster's record, from a healthy bucket", async (rig) => {

@@ -212,8 +212,7 @@ export class RecordKeeper {
     const { stopped, clusterId, id: by } = member;
     const evicted = this.#partner;
     if (evicted !== undefined) {
-      const mayNameSole = member.has('upgraded-record');
-      await this.update((found) => takenOver(found, clusterId, { by, evicted }, mayNameSole));
+      await this.update((found) => takenOver(found, clusterId, { by, evicted }));
     }
     if (stopped.aborted) return;
     this.#standIn();
@@ -243,11 +242,10 @@ export class RecordKeeper {
     const isOwn = ({ id }: { readonly id: MemberId }) => id === own.id;
     const isListed = record.members.find(isOwn)?.address === own.address;
     const kept = record.members.filter(({ id }) => !removed.includes(id));
-    const isUpgraded = member.has('upgraded-record') || record.isUpgraded;
-    const isCurrent = kept.length === record.members.length && isUpgraded === record.isUpgraded;
+    const isCurrent = kept.length === record.members.length && record.isUpgraded === true;
     if (isListed && isCurrent) return undefined;
     if (removed.includes(own.id)) return undefined;
-    return { ...record, isUpgraded, members: [...kept.filter((each) => !isOwn(each)), own] };
+    return { ...record, isUpgraded: true, members: [...kept.filter((each) => !isOwn(each)), own] };
   }
 
   /**

@@ -18,7 +18,6 @@ const relayMsMax = 3_000;
 
 /** A route through each connected member. */
 export function relayRoutes(member: MemberControl): RecordRoute[] {
-  if (!member.has('bucket-relay')) return [];
   const others = member.system.members.filter(({ id }) => id !== member.id && member.isUp(id));
   return others.map(({ id }) => routeThrough(member, id));
 }

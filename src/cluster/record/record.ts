@@ -128,7 +128,7 @@ export interface ClusterRecord extends UpgradeFields {
   readonly startHoldMs?: number | undefined;
   /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
   readonly sessionHoldMs?: number | undefined;
-  /** For how much longer after that hold workers flush their claims. Release 0.5 ignores it. */
+  /** For how much longer after that hold workers flush their claims. */
   readonly claimFlushMs?: number | undefined;
 }
 

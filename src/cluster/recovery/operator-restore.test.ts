@@ -60,11 +60,6 @@ cases<[Partial<Position>, 'backup' | 'backupWholeLog', object]>(
   {
     "a survivor's whole log": [{}, 'backupWholeLog', {}],
     'the state of one with a quorum': [{ hasQuorum: true }, 'backup', { consistency: 'local' }],
-    'the state of release 0.4': [
-      { groups: [{ name: 'g', index: 9 }] },
-      'backup',
-      { consistency: 'local' },
-    ],
   },
   async (rig, position, method, options) => {
     const remote = await crashed(rig, positionOf(9, position));

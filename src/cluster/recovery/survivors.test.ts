@@ -4,9 +4,9 @@ import { bestSurvivor, type Survivor } from './survivors.ts';
 type End = readonly [index: number, term: number];
 
 /** A member that has applied up to `applied`. `tail` has the last entry of each later term. */
-function survivor(name: string, [index, term]: End, tail?: End[], isComplete = true): Survivor {
-  const ends = tail?.map((end) => ({ index: end[0], term: end[1] }));
-  const groups = [{ name: 'store', index, term, ...(ends && { tail: ends }) }];
+function survivor(name: string, [index, term]: End, tail: End[], isComplete = true): Survivor {
+  const ends = tail.map((end) => ({ index: end[0], term: end[1] }));
+  const groups = [{ name: 'store', index, term, tail: ends }];
   return { name, address: '', clusterId: 1, position: { groups, hasQuorum: false, isComplete } };
 }
 
@@ -34,10 +34,6 @@ test('the later term wins, and then the longer log, applied or not', () => {
   expect(best([survivor('applied', [8, 2], []), survivor('logged', [5, 2], [[9, 2]])])).toBe(
     'logged',
   );
-});
-
-test('only the index counts if a member reports no terms', () => {
-  expect(best([survivor('old', [9, 1]), survivor('late', [7, 2], [])])).toBe('old');
 });
 
 test('an incomplete member is never chosen', () => {
@@ -68,5 +64,5 @@ test('a survivor must have every entry of the backup', () => {
   expect([best(only, [7, 3]), best(only, [9, 2]), best(only, [1, 1], 'other')]).toEqual(
     Array(3).fill(undefined),
   );
-  expect(best([survivor('old', [5, 1])], [6, 1])).toBeUndefined();
+  expect(best([survivor('short', [5, 1], [])], [6, 1])).toBeUndefined();
 });

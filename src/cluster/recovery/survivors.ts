@@ -1,6 +1,7 @@
 /** Finds the members that have outlived their cluster's quorum, and copies the best one's log. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type { ClientPorts } from '../../client/connection.ts';
 import type { Archive } from '../../member/archive/archive.ts';
 import { type ArchivedState, writeSnapshot } from '../../member/archive/read-archive.ts';
@@ -28,7 +29,10 @@ export interface Survey {
   readonly rejecting: readonly string[];
 }
 
-/** Asks every member in the record for its position. Never rejects. */
+/**
+ * Asks every member in the record for its position.
+ * @throws QuorateError `version-mismatch` if an older release responds, which may have newer writes than the backup
+ */
 export async function findSurvivors(
   { ports, access }: SurvivorHost,
   { members, clusterId }: Pick<ClusterRecord, 'members' | 'clusterId'>,
@@ -44,6 +48,7 @@ export async function findSurvivors(
       connection = new ClusterConnection(ports, access, clusterId, [{ name, address }]);
       survivors.push({ name, address, clusterId, position: await connection.position(limits) });
     } catch (error) {
+      if (hasCode(error, 'version-mismatch')) throw error;
       const { cause = error } = Object(error);
       unreachable.push(`${name} at ${address} (${messageOf(cause)})`);
       if (error instanceof QuorateError && ['wrong-secret', 'tls-failed'].includes(error.code))
@@ -65,13 +70,12 @@ export function bestSurvivor(
   backup: Pick<ArchivedState, 'ends'> | undefined,
 ): Survivor | undefined {
   const total = ({ position }: Survivor, field: 'term' | 'index'): number =>
-    position.groups.reduce((sum, group) => sum + ((group.tail?.at(-1) ?? group)[field] ?? 0), 0);
-  // A member of release 0.4 reports no terms.
-  const hasTerms = survivors.every(({ position }) => position.groups.every(({ tail }) => tail));
-  const byTerm = (a: Survivor, b: Survivor) => (hasTerms ? total(b, 'term') - total(a, 'term') : 0);
+    position.groups.reduce((sum, group) => sum + (group.tail.at(-1) ?? group)[field], 0);
   return survivors
     .filter(({ position }) => position.isComplete && hasEntries(position, backup?.ends ?? []))
-    .sort((a, b) => byTerm(a, b) || total(b, 'index') - total(a, 'index'))[0];
+    .sort(
+      (a, b) => total(b, 'term') - total(a, 'term') || total(b, 'index') - total(a, 'index'),
+    )[0];
 }
 
 /** An entry that is not applied may have been replaced in a later term, so its term must match. */
@@ -79,14 +83,11 @@ function hasEntries({ groups }: Position, ends: ArchivedState['ends']): boolean 
   return ends.every(({ name, index, term }) => {
     const group = groups.find((each) => each.name === name);
     if (group === undefined) return false;
-    return group.index >= index || group.tail?.find((end) => end.index >= index)?.term === term;
+    return group.index >= index || group.tail.find((end) => end.index >= index)?.term === term;
   });
 }
 
-/**
- * Stores the survivor's state and its whole log, committed or not, as the archive's snapshot. From
- * a member of release 0.4 it gets only the applied state.
- */
+/** Stores the survivor's state and its whole log, committed or not, as the archive's snapshot. */
 export async function copySurvivor(
   { ports, access }: SurvivorHost,
   survivor: Survivor,
@@ -94,13 +95,11 @@ export async function copySurvivor(
   limits: { readonly signal?: CancelSignal } = {},
 ): Promise<void> {
   const { client } = new ClusterConnection(ports, access, survivor.clusterId, [survivor]);
-  // With a quorum it has applied every acknowledged write, and may compact its log during the copy.
-  const { hasQuorum, groups } = survivor.position;
-  const hasTail = !hasQuorum && groups.some(({ tail }) => tail !== undefined);
   try {
-    const backup = hasTail
-      ? await client.backupWholeLog(limits)
-      : await client.backup({ consistency: 'local', ...limits });
+    // With a quorum it has applied every acknowledged write, and may compact its log during the copy.
+    const backup = survivor.position.hasQuorum
+      ? await client.backup({ consistency: 'local', ...limits })
+      : await client.backupWholeLog(limits);
     await writeSnapshot(archive, backup, limits);
   } finally {
     await client.close();

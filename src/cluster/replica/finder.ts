@@ -49,7 +49,7 @@ const withdrawMsMax = 250;
 /** How long a client waits after it has failed to become a member. */
 const restMs = 10_000;
 
-/** For when no member can confirm that `tls` is the cause, as one of release 0.4 cannot. */
+/** For when no member can confirm that `tls` is the cause. */
 function tlsHint(error: unknown): string {
   const isLikely = hasCode(error, 'tls-failed') || wasDropped(error);
   return isLikely ? '. If the members are running, check that `tls` matches theirs' : '';

@@ -4,6 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Member } from '../../member/member.ts';
 import { openMemberOn } from '../../member/open-member.ts';
 import type { Tuning } from '../../member/startup-options.ts';
+import { hasMinimumLevel } from '../upgrade/level-check.ts';
 import { listening } from './addresses.ts';
 import type { Finder, FinderInit } from './finder.ts';
 
@@ -32,7 +33,12 @@ export async function openOwnMember(
     const member = await openMemberOn(
       ports,
       { ...plain, ...access, ...where, name, logger, signal: opening.signal },
-      { ...tuning, isManaged: true, ...(clusterId && { seeds: { clusterId, addresses } }) },
+      {
+        ...tuning,
+        isManaged: true,
+        hasMinimumLevel: hasMinimumLevel(init.records?.latest),
+        ...(clusterId && { seeds: { clusterId, addresses } }),
+      },
     );
     await member.joined.catch(async (error: unknown) => {
       await member.closed;

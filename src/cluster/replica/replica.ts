@@ -9,6 +9,7 @@
 
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { isTooOld, lowLevelError } from '../../base/minimum-level.ts';
 import type { Tuning } from '../../member/startup-options.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { Verdict } from '../messages.ts';
@@ -36,6 +37,7 @@ import {
   waitReason,
 } from '../startup/start-errors.ts';
 import { directoryState, mayHoldVote, nextStart } from '../startup/start-plan.ts';
+import { levelState } from '../upgrade/level-check.ts';
 import { configuredEndpoints } from './addresses.ts';
 import { type LocalState, noDirectory } from './directory.ts';
 import { Finder } from './finder.ts';
@@ -181,7 +183,7 @@ export class ClusterReplica {
     if (!(error instanceof QuorateError)) return true;
     if (error.code === 'cluster-restored' || error.code === 'wrong-cluster') return true;
     if (this.#follower.hasServed && this.aside.covers(error)) return false;
-    const mayPass = this.#finder.isConnected || error.code.startsWith('bucket-');
+    const mayPass = this.#finder.isConnected || error.code.startsWith('bucket-') || isTooOld(error);
     return !isTransient(error) && !(this.#follower.hasServed && mayPass);
   }
 
@@ -386,6 +388,9 @@ export class ClusterReplica {
   ): Promise<ManagedMember | undefined> {
     if (!this.#admission.isProven) return this.#wait('no member has checked the bucket yet');
     if (!this.#follower.hasServed) this.#admission.checkVerdict(verdict);
+    const level = levelState(verdict);
+    if (level === 'held') throw lowLevelError();
+    if (level === 'rising') return this.#wait(lowLevelError().message);
     const { directory, settings, onConnection, life, stop } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
     this.#opener.use(clusterId, record);

@@ -82,15 +82,6 @@ test('assigns the first voters, and names two in the record', async (rig) => {
   expect(host.wake).toHaveBeenCalledTimes(4);
 });
 
-test('does nothing beside members of an older release', async (rig) => {
-  const fake = new FakeMember(rig, 2);
-  fake.releases = [];
-  const { steps, ask } = await coordinating(rig, fake);
-  expect([await steps(), fake.proposals, ask().pending]).toEqual([false, [], undefined]);
-  fake.state.members = fake.state.members.slice(0, 1);
-  expect(ask().pending).toBeDefined();
-});
-
 test('lets every member vote beside an unmanaged one', async (rig) => {
   const fake = new FakeMember(rig, 2).assign([1, 2]);
   fake.respond.mockImplementation(rejecting('unknown-command'));

@@ -110,7 +110,6 @@ export class Coordinator {
   /** Polls the members and starts the next change. Returns whether the roles are in flux. */
   step(blockedMs: number): boolean {
     const { member } = this.#host;
-    if (!member.has('assigned-voters')) return false;
     const { roles, members } = member.system;
     const revision = roles?.revision ?? 0;
     if (this.#proof.revision !== revision) this.#proof = { revision, groups: new Set() };
@@ -179,7 +178,6 @@ export class Coordinator {
       record: keeper?.record,
       storeId: keeper?.record?.storeId ?? keeper?.claimedStoreId,
       holdsSessions: keeper?.records.latest?.sessionHoldMs !== undefined,
-      isUpgraded: member.has('upgraded-record'),
       isFirstRound: leadsMs < firstRoundMs,
       candidates: this.#applicants.hasCandidate ? 'some' : hasHeardAll ? 'none' : 'unknown',
       candidateKeyIds: knowsClients ? this.#applicants.keyIds : undefined,
@@ -257,7 +255,6 @@ export class Coordinator {
 
   #pending(view: RoleView, sinceMs: number): string | undefined {
     const { member } = this.#host;
-    if (view.members.length > 1 && !member.has('assigned-voters')) return undefined;
     if (this.#window.isEnding(view)) return 'the rollback window is ending';
     const reason = unreadiness(view, sinceMs);
     if (reason === undefined) return this.#isActing && view.roles.voters ? changing : undefined;

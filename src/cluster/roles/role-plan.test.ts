@@ -31,7 +31,7 @@ function viewOf(members: Watched[], record: Partial<ClusterRecord>, more: object
   return {
     ...{ self: 1, members, roles: { revision: 1, voters, store: 's' }, isSettled: true },
     ...{ record: { ...firstRecord('s', 1, 'a'), revision: 1, ...record }, storeId: 's' },
-    ...{ bucket: 'working', holdsSessions: false, isUpgraded: true, isFirstRound: false },
+    ...{ bucket: 'working', holdsSessions: false, isFirstRound: false },
     ...{ candidates: 'none', limits: { voters: 3, standbys: 2, forgetAfterMs: 60_000 }, ...more },
   };
 }
@@ -91,15 +91,6 @@ test('one of two voters is replaced by way of the other alone', () => {
     voters: [1],
     release: { keeps: [1] },
   });
-});
-
-test('nobody is named alone while a member runs release 0.4', () => {
-  const members = [member(1), member(2, { state: 'leaving' })];
-  const old = { isUpgraded: false };
-  expect(nextRoleAction(viewOf(members, { pair: [1, 2] }, old))).toMatchObject({
-    release: { keeps: [] },
-  });
-  expect(nextRoleAction(viewOf([member(1)], {}, old))).toBeUndefined();
 });
 
 test('two voters move to another record only through the one that names them', () => {
@@ -228,7 +219,6 @@ describe('the next action', () => {
       viewOf(recovering, { lease }, { ...leased, bucket: 'failing' }),
       undefined,
     ],
-    ['the same, with release 0.4', viewOf(recovering, {}, { isUpgraded: false }), undefined],
     [
       'the same, with a silent member that does not',
       viewOf([...recovering, silent(4, 0)], {}),
@@ -334,9 +324,7 @@ describe('readiness', () => {
     [viewOf(three, {}, { isSettled: false }), 'the voters are being changed'],
     [viewOf(third({ isVoter: false, state: 'starting' }), {}), 'a future voter is catching up'],
     [viewOf(pair, { sole: 1 }), 'the two voters are not recorded in the bucket yet'],
-    [viewOf(pair, { pair: [1, 2] }, { isUpgraded: false }), undefined],
     [viewOf(pair, {}, { bucket: 'none' }), undefined],
-    [viewOf([member(1)], {}, { isUpgraded: false }), 'the cluster is activating its features'],
     [viewOf(recovering, {}), 'automatic recovery is being switched on'],
     [viewOf(three, { lease }, leased), 'automatic recovery is being switched off'],
     [viewOf(three, {}, { ...leased, record: undefined }), undefined],

@@ -25,8 +25,6 @@ export interface RoleView {
   readonly storeId: string | undefined;
   /** Whether sessions of a replaced cluster may still be alive. */
   readonly holdsSessions: boolean;
-  /** Whether every member knows `sole` and the lease. */
-  readonly isUpgraded: boolean;
   /** This coordinator is so new that live members may not have reported yet. */
   readonly isFirstRound: boolean;
   /** Whether a client replica that could be asked to join is known, or may still announce itself. */
@@ -131,12 +129,11 @@ export function isEnding(view: RoleView): boolean {
  * `name` if the current voters must be recorded first.
  */
 function voterStep(
-  { isUpgraded, bucket, record, isSettled, members }: RoleView,
+  { bucket, record, isSettled, members }: RoleView,
   current: readonly MemberId[],
   target: readonly MemberId[],
 ): readonly MemberId[] | 'name' {
-  if (!isUpgraded || bucket === 'none' || current.length > 2 || isSame(current, target))
-    return target;
+  if (bucket === 'none' || current.length > 2 || isSame(current, target)) return target;
   if (record === undefined) return current;
   const staying = current.filter((id) => target.includes(id));
   if (current.length === 1) {
@@ -154,7 +151,7 @@ function voterStep(
 }
 
 function assignment(
-  { roles, isUpgraded, storeId }: RoleView,
+  { roles, storeId }: RoleView,
   voters: readonly MemberId[] | undefined,
   isLeased: boolean,
 ): Assign {
@@ -162,10 +159,8 @@ function assignment(
   const assign = { type: 'assign', voters, isLeased } as const;
   if (store === undefined) return assign;
   const endsLease = roles.isLeased === true && !isLeased;
-  const mayBeNamed = current.length === 2 || (current.length === 1 && isUpgraded) ? current : [];
-  const keeps = inEveryQuorum(current, voters ?? []).filter(
-    (_, __, { length }) => length === 2 || isUpgraded,
-  );
+  const mayBeNamed = current.length <= 2 ? current : [];
+  const keeps = inEveryQuorum(current, voters ?? []);
   // Two voters that moved to another record could each take over through one of them.
   const moves = current.length === 2 && store !== (storeId ?? store);
   if (!endsLease && !moves && mayBeNamed.every((id) => keeps.includes(id))) return assign;
@@ -179,8 +174,8 @@ function inEveryQuorum(from: readonly MemberId[], to: readonly MemberId[]): read
 }
 
 /** Whether the members should serve only under a lease. */
-function wantsLease({ roles, members, isUpgraded, bucket, holdsSessions }: RoleView): boolean {
-  if (!isUpgraded || bucket === 'none') return false;
+function wantsLease({ roles, members, bucket, holdsSessions }: RoleView): boolean {
+  if (bucket === 'none') return false;
   const isLeased = roles.isLeased === true;
   const responding = members.filter(({ state }) => state !== 'silent');
   const isAgreed = responding.every(({ report }) => (report ? report.recovers === true : isLeased));
@@ -207,7 +202,7 @@ function needsName(view: RoleView): boolean {
     ({ isVoter, state }) => !isVoter || state === 'ready' || state === 'retiring',
   );
   if (view.record === undefined || !isSound) return false;
-  if (voters.length === 1) return view.isUpgraded && view.record.sole !== voters[0];
+  if (voters.length === 1) return view.record.sole !== voters[0];
   return voters.length === 2 && !isNamed(view);
 }
 
@@ -274,7 +269,6 @@ export function unreadiness(view: RoleView, sinceMs: number): string | undefined
   if (voters.length === 2 && bucket !== 'none' && !isNamed(view))
     return 'the two voters are not recorded in the bucket yet';
   const isLeased = roles.isLeased === true;
-  if (members.length === 1 && !view.isUpgraded) return 'the cluster is activating its features';
   if (isLeased !== wantsLease(view) && (!isLeased || record !== undefined))
     return `automatic recovery is being switched ${isLeased ? 'off' : 'on'}`;
   if (isLeased && record !== undefined && record.lease === undefined)

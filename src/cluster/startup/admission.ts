@@ -11,7 +11,7 @@ import type { Verdict } from '../messages.ts';
 import type { ClusterRecord, Endpoint } from '../record/record.ts';
 import type { Finder, FinderInit } from '../replica/finder.ts';
 import { checkRollback, checkSameBucket, missingBucketError } from './bucket-check.ts';
-import { checkKind, type Kind, kindOfCluster } from './kind-check.ts';
+import { checkKind, type Kind } from './kind-check.ts';
 import { stopIfOlder } from './older-directory.ts';
 import { isTransient } from './start-errors.ts';
 import { checkTls, wasDropped } from './tls-check.ts';
@@ -83,7 +83,7 @@ export class Admission {
 
   /** @throws QuorateError `wrong-cluster` for a cluster of the other kind, or as {@link checkNoBucket} */
   checkVerdict(verdict: Verdict): void {
-    checkKind(this.kind, kindOfCluster(verdict));
+    checkKind(this.kind, verdict.kind);
     this.checkNoBucket(verdict);
   }
 

@@ -30,7 +30,6 @@ cases<[() => object, string, ...string[]]>(
     'knows a later epoch': [() => ({ last: { ...last, epoch: 2 } }), copy],
     'knows another store': [() => ({ last: { ...last, storeId: 't' } }), copy],
     'is unmanaged': [rejecting('unknown-command'), 'true'],
-    'runs release 0.4': [rejecting('malformed-message'), 'true', unchecked],
     fails: [down, 'false', 'debug: no member has checked the bucket err=down'],
   },
   async (rig, respond, outcome, ...lines) => {
@@ -108,7 +107,4 @@ test('a member looks for the mark, and asks the others if its bucket fails', asy
     [3, 4, 5].map((to) => [to, { type: 'look', id: 'a', isForwarded: true }, 900]),
   );
   expect(await look({})).toEqual({ last });
-  fake.releases = ['release-0.4'];
-  await look({});
-  expect(fake.respond).toHaveBeenCalledTimes(6);
 });

@@ -106,8 +106,6 @@ async function look(
     return await connection.sighting({ type: 'look', id }, stop);
   } catch (err) {
     if (hasCode(err, 'unknown-command')) return { lacksBucket: true };
-    // A member of release 0.4 doesn't know the request.
-    if (hasCode(err, 'malformed-message')) return {};
     ports.logger.debug({ err }, 'no member has checked the bucket');
     return undefined;
   }
@@ -128,7 +126,7 @@ export async function lookForProbe(
   const own = await withTimeout(access.ports.clock, { timeoutMs: lookMsMax }, (signal) =>
     access.request(signal, (bucket, options) => bucket.get(probeKey(id), options)),
   ).then((object) => object !== undefined, failed);
-  if (own !== undefined || isForwarded || !member.has('bucket-relay')) return { isSeen: own, last };
+  if (own !== undefined || isForwarded) return { isSeen: own, last };
   const others = member.system.members.filter(
     (each) => each.id !== member.id && member.isUp(each.id),
   );

@@ -18,11 +18,6 @@ export function checkKind(own: Kind, found: Kind | undefined): void {
   if (found !== undefined && found !== own) throw wrongKindError(found);
 }
 
-/** Only a store's coordinator reports a size, which release 0.6 does too. */
-export function kindOfCluster({ kind, storeBytes }: Verdict): Kind | undefined {
-  return kind ?? (storeBytes === undefined ? undefined : 'store');
-}
-
 /** Undefined if the backup does not show it, as when it has no groups. */
 export function kindOfBackup(groups: readonly BackupGroupHead[]): Kind | undefined {
   const named = groups.find(({ name }) => name === storeGroup);

@@ -84,12 +84,12 @@ export class PendingClaim {
   async confirm(view: RoleView, lease: LeaseHolder): Promise<void> {
     const { member, claim } = this.#init;
     const { revision, voters = [] } = view.roles;
-    const isAlone = view.isSettled && view.isUpgraded && voters.length === 1;
+    const isAlone = view.isSettled && voters.length === 1;
     await this.#write(async () => {
       if (this.state === 'won' || this.state === 'lost') return;
       this.state = 'in-doubt';
       const record = await lease.renewWith(view, (found) => {
-        const upgraded = found && view.isUpgraded ? { ...found, isUpgraded: true } : found;
+        const upgraded = found && { ...found, isUpgraded: true };
         const next = confirmed(upgraded, claim, { holder: member.entry, archive: this.archive });
         return (isAlone && named(next, { clusterId: claim.clusterId, revision }, voters)) || next;
       });

@@ -42,9 +42,8 @@ async function dismiss(init: ReplicaInit, { manager }: ManagedMember): Promise<v
   const request = { type: 'withdraw', id: entry.name, member: id } as const;
   await withTimeout(ports.clock, { timeoutMs: cleanUpMsMax }, async (signal) => {
     for (;;) {
-      const { status, kind } = await connection.request(request, { signal });
-      // An earlier release reports no kind, and does not act on the request.
-      if (status === undefined || kind === undefined) return;
+      const { status } = await connection.request(request, { signal });
+      if (status === undefined) return;
       if (!status.roles.some(({ name }) => name === entry.name))
         return directory!.markObsolete(manager.bucket?.keeper.storeId);
       await sleep(ports.clock, askEveryMs, [signal]);

@@ -166,6 +166,6 @@ function marksFor(release: Release, state: WindowState): WantedMarks {
   return state.name === 'ended' ? [{ release, mark: {} }] : [];
 }
 
-function lackedBy({ releases = [] }: Application): Release[] {
+function lackedBy({ releases }: Application): Release[] {
   return windowedReleases.filter((release) => !releases.includes(release));
 }

@@ -8,8 +8,7 @@
  * both inputs until the lease has expired.
  *
  * Stability: the pre-vote is an ordinary one, which a voter ignores while it still has a leader. So
- * it succeeds early only if a majority was refused, each on its own connection. Members of release
- * 0.3 take part after their election timeout.
+ * it succeeds early only if a majority was refused, each on its own connection.
  *
  * The survivors notice at the same time, so they would split the vote. Each therefore collects the
  * others' pre-votes and answers only the best, by an order that all of them share.

@@ -1,6 +1,5 @@
 /** Opens a group on this member: finds or creates it, loads its machine and starts the replica. */
 
-import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { NO_MEMBER, type Position } from '../../raft/entry.ts';
 import { Raft } from '../../raft/raft.ts';
@@ -100,10 +99,7 @@ export class GroupOpening {
     const known = this.#parts.system.groupNamed(name);
     if (known !== undefined) return this.#enter(known, request);
     const reserved = this.#creating.size - Number(this.#creating.has(name));
-    const error =
-      this.#wrongKind(request) ??
-      this.#tooEarly(request) ??
-      this.#context.log.checkRoom(undefined, reserved);
+    const error = this.#wrongKind(request) ?? this.#context.log.checkRoom(undefined, reserved);
     if (error !== undefined) {
       this.#waiting.delete(ticket);
       return this.#context.answer(ticket, { ok: false, error });
@@ -125,20 +121,6 @@ export class GroupOpening {
     const isStore = this.#context.isManaged && machine.facts?.().kind === 'kv';
     if (!isStore || this.#parts.system.state.groups.length === 0) return undefined;
     return wrongKindError('machines');
-  }
-
-  /**
-   * Members before release 0.7 store no passive replicas. A group that a canary adds beside them would
-   * have no quorum, and would stall their backup and every later deploy.
-   */
-  #tooEarly({ name, isStarting }: OpenGroup): QuorateError | undefined {
-    const { self, system, peers } = this.#context;
-    const { voters } = system.configuration;
-    const isCanary = isStarting === true && !voters.includes(self);
-    const addsGroup = isCanary && this.#parts.system.state.groups.length > 0;
-    if (!addsGroup || !peers.anyLacks(voters, releaseOf('passive-groups'))) return undefined;
-    const text = `cannot add group ${name} while members run Quorate 0.6 or earlier, which store only the groups that they open: upgrade Quorate in one deploy, and add the group in the next`;
-    return new QuorateError('version-mismatch', text, { details: { group: name } });
   }
 
   /** Retries failed requests, and logs if they are still waiting. */

@@ -114,7 +114,7 @@ export class Joining implements PeerHandler {
     this.#call(callKinds.standing, encodeBootstrapStatus(this.#init.status), (result) => {
       const status = statusIn(result);
       const { cluster } = status instanceof QuorateError ? {} : status;
-      // If the peer does not report its initial state, as in older releases, join anyway.
+      // If the peer does not report its initial state, join anyway.
       if (!hasOtherToken(this.#init.token, cluster?.beginning)) return this.#requestEntry();
       this.#init.failed(otherTokenError());
     });
@@ -123,9 +123,8 @@ export class Joining implements PeerHandler {
   #requestEntry(): void {
     if (!this.#init.replaces) return this.#requestJoin();
     this.#call(callKinds.replace, encodeJson(this.#init.call), (result) => {
-      // Older releases do not know this call, but admit any process whose name is not taken.
-      const mayJoin = result.ok || result.error.code === 'unknown-member';
-      if (mayJoin) this.#requestJoin();
+      // With `unknown-member`, there is nobody to replace at this address.
+      if (result.ok || result.error.code === 'unknown-member') this.#requestJoin();
       else this.#onResponse(result);
     });
   }

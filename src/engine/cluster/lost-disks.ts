@@ -113,11 +113,7 @@ export class LostDisks {
     answer: (result: CallResult) => void,
   ): void {
     if (leader === NO_MEMBER || from !== NO_MEMBER) throw noLeaderError(SYSTEM_GROUP, leader);
-    this.#context.call(leader, callKinds.replace, payload.slice(), (result) => {
-      const isOld = !result.ok && result.error.code === 'malformed-message';
-      const text = 'the leader runs an older release that cannot replace members: upgrade it';
-      answer(isOld ? { ok: false, error: new QuorateError('unsafe-change', text) } : result);
-    });
+    this.#context.call(leader, callKinds.replace, payload.slice(), answer);
   }
 
   #removeFormer(call: JoinCall, answer: (result: CallResult) => void): void {

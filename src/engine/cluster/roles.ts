@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 
-/** The assignment of votes. Needs release 0.4. */
+/** The assignment of votes. */
 export interface Roles {
   /** The version of the assignment. It grows with each change. */
   readonly revision: number;
@@ -16,7 +16,7 @@ export interface Roles {
    * be recorded there.
    */
   readonly store?: string;
-  /** Members serve only under the cluster's lease in the bucket. Needs the feature `release-0.5`. */
+  /** Members serve only under the cluster's lease in the bucket. */
   readonly isLeased?: true;
 }
 

@@ -74,7 +74,7 @@ export type SystemCommand =
       readonly id: MemberId;
       /**
        * Rejects the removal unless exactly this many members were removed before, which detects a
-       * concurrent removal. Needs release 0.4.
+       * concurrent removal.
        */
       readonly removedBefore?: number;
     }
@@ -84,7 +84,6 @@ export type SystemCommand =
   | { readonly type: 'promote-member'; readonly id: MemberId }
   | { readonly type: 'add-group'; readonly name: string; readonly voters: readonly MemberId[] }
   | ({ readonly type: 'restore-group' } & Required<Omit<GroupRecord, 'id' | 'commands'>>)
-  /** Needs release 0.7. */
   | {
       readonly type: 'offer-commands';
       readonly id: MemberId;

@@ -3,7 +3,6 @@
  * quarantined. They get no say in its hash checks, and should not lead it. Each member repeats its
  * list while that is not empty, so a list that has ended or is from an earlier process expires.
  */
-import { releaseOf } from '../../base/behaviours.ts';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -55,10 +54,8 @@ export class Abstentions {
     const writer = new ByteWriter(64).number(this.#own.size);
     for (const group of this.#own) writer.number(group);
     const payload = writer.finish();
-    for (const peer of peers.connected()) {
-      // A failed call needs no handling: the list is repeated, or expires.
-      if (peers.allKnow([peer], releaseOf('passive-groups')))
-        this.#context.call(peer, callKinds.abstain, payload, () => {});
-    }
+    // A failed call needs no handling: the list is repeated, or expires.
+    for (const peer of peers.connected())
+      this.#context.call(peer, callKinds.abstain, payload, () => {});
   }
 }

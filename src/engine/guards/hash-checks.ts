@@ -15,9 +15,9 @@
  * An inconclusive check (a member offline, a leader change) is covered by the next. Idle groups do
  * not change and are not checked.
  */
-import { hasBehaviour, releaseOf } from '../../base/behaviours.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import type { QuorateError } from '../../base/errors.ts';
+import { hasRelease, minimumLevel } from '../../base/features.ts';
 import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { callKinds, encodeForward } from '../call-kinds.ts';
 import type { SystemMachine } from '../cluster/system-machine.ts';
@@ -42,7 +42,7 @@ import {
 } from './logged-hashes.ts';
 import type { Quarantine } from './quarantine.ts';
 
-/** The response to a report that matches. Earlier releases send nothing, as they do if undecided. */
+/** The response to a report that matches. It is empty if the check is undecided. */
 const agreedBytes = Uint8Array.of(1);
 
 interface Checked {
@@ -145,7 +145,7 @@ export class HashChecks {
   }
 
   get #mayLog(): boolean {
-    return hasBehaviour(this.#context.system.state.features, 'logged-hashes');
+    return hasRelease(this.#context.system.state.features, minimumLevel);
   }
 
   #needsLogging({ replica, loggedUpTo }: Checked): boolean {
@@ -224,7 +224,7 @@ export class HashChecks {
 
   #report(group: Checked, index: number, isOwnCheck: boolean): void {
     const { replica } = group;
-    const { self, peers } = this.#context;
+    const { self } = this.#context;
     const { leader, id } = replica;
     const hash = replica.machine.hash!(replica.state.features);
     const writtenHash = replica.machine.writtenHash?.();
@@ -235,22 +235,14 @@ export class HashChecks {
     // No leader is known while old entries are replayed at startup. One that catches up passes many checks.
     if (leader === NO_MEMBER || (group.reportsInFlight >= 2 * checksMax && !isOwnCheck)) return;
     group.reportsInFlight++;
-    const isOlder = !peers.allKnow([leader], releaseOf('logged-hashes'));
-    const payload = encodeReport({
-      group: id,
-      index,
-      hash,
-      writtenHash: isOlder ? undefined : writtenHash,
-    });
+    const payload = encodeReport({ group: id, index, hash, writtenHash });
     this.#context.call(leader, callKinds.hash, payload, (result) => {
       group.reportsInFlight--;
       if (!result.ok) {
         if (result.error.code === 'replica-diverged') this.#judged(group, index, 'diverged');
         return;
       }
-      // An earlier release decides a recent check, unless it has stopped leading.
-      const isImplied = isOlder && isOwnCheck && replica.leader === leader;
-      if (result.value.length > 0 || isImplied) this.#judged(group, index, 'agreed');
+      if (result.value.length > 0) this.#judged(group, index, 'agreed');
     });
   }
 

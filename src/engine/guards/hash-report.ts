@@ -4,7 +4,7 @@ import type { GroupId } from '../ids.ts';
 
 export interface StateHashes {
   readonly hash: number;
-  /** Leaves out the fields that no command has written. Only a leader of release 0.7 reads it. */
+  /** Leaves out the fields that no command has written. */
   readonly writtenHash: number | undefined;
 }
 

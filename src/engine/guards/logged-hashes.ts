@@ -1,5 +1,5 @@
 /**
- * The agreed hashes of a typed machine's state, as the body of a `hash-check` entry. Needs release 0.7.
+ * The agreed hashes of a typed machine's state, as the body of a `hash-check` entry.
  *
  *     index of the check · count · for each field: name · hash · whether it has its initial value · whether it is on disk
  */

@@ -21,8 +21,15 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
-import { type Features, hasRelease, noFeatures, type Release } from '../../base/features.ts';
+import {
+  type Features,
+  hasRelease,
+  noFeatures,
+  oldestPeerRelease,
+  type Release,
+} from '../../base/features.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
+import { olderReleaseError } from '../../base/minimum-level.ts';
 import type { Random } from '../../ports/random.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { featureMissing } from '../group/feature-names.ts';
@@ -198,6 +205,7 @@ export class Handshake {
     if (known !== incarnation) {
       refuse('wrong-incarnation', `member ${member} reconnected with a different data directory`);
     }
+    checkRelease(hello);
     const missing = [...this.required].find((feature) => !hello.features.includes(feature));
     if (missing !== undefined) throw featureMissing(missing, `member ${member}`);
   }
@@ -258,7 +266,7 @@ export class Handshake {
     link.isUnverified =
       this.acceptsUnknownMembers && !isNonMember && mayBeNew && hello.member > this.#newest;
     if (isNonMember || link.isUnverified) {
-      if (names?.length !== 0) return;
+      if (names?.length !== 0) return checkRelease(hello);
       refuse('wrong-member', 'the certificate does not belong to a cluster member');
     }
     this.checkKnown(hello);
@@ -302,6 +310,13 @@ export class Handshake {
     if (secret >= 0 && !link.dialed) link.secret = secret;
     return secret >= 0;
   }
+}
+
+/** A client announces no features, whatever its release. */
+function checkRelease({ member, features }: Hello): void {
+  const isClient = member === NO_MEMBER && features.length === 0;
+  if (isClient || hasRelease(new Set(features), oldestPeerRelease)) return;
+  throw olderReleaseError(member === NO_MEMBER ? 'a starting member' : `member ${member}`);
 }
 
 /** Compares in constant time, as far as JavaScript allows. */

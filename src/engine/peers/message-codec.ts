@@ -19,7 +19,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/configuration.ts';
 import { type Entry, emptyBytes, newEntry, type Proposal } from '../../raft/entry.ts';
-import type { InstallSnapshot, Message, MessageType, ReadIndexReply } from '../../raft/message.ts';
+import type { InstallSnapshot, Message, MessageType } from '../../raft/message.ts';
 import {
   messageTypes,
   readSharedFields,
@@ -40,10 +40,7 @@ const suspectTypes: readonly MessageType[] = [
   'quiesce-reply',
 ];
 
-/** A read index that is announced rather than committed. Only release 0.4 sends it. */
-const announcedReadType = 20;
-
-/** The wire number of a message's type, which is below 32. */
+/** The wire number of a message's type, which is below 32. Never reuse one: 20 is retired. */
 export function typeNumber(message: Message): number {
   if (message.suspect) {
     const at = suspectTypes.indexOf(message.type);
@@ -108,11 +105,6 @@ export function readMessage(reader: ByteReader, around: Around): Message {
   // Handle the common case first, because a negative array index is slow.
   if (around.type < messageTypes.length)
     return readFields(reader, around, messageTypes[around.type]);
-  if (around.type === announcedReadType)
-    return {
-      ...(readFields(reader, around, 'read-index-reply') as ReadIndexReply),
-      announced: true,
-    };
   const suspect = suspectTypes[around.type - messageTypes.length];
   if (suspect === undefined) throw unknownType(around);
   return { ...readFields(reader, around, suspect), suspect: true };

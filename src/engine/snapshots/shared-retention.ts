@@ -4,7 +4,6 @@
  * would wait for it.
  */
 
-import { hasBehaviour } from '../../base/behaviours.ts';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
@@ -70,9 +69,7 @@ export class SharedRetention {
     const context = this.#context;
     const group = replica.id;
     const index = Math.min(this.#snapshotsFrom(group), this.#catchingUp.lowestIndex(replica));
-    // Released members do not know this call, and none of them has the feature.
-    if (index === Infinity || !hasBehaviour(context.system.state.features, 'shared-log-retention'))
-      return;
+    if (index === Infinity) return;
     const payload = new ByteWriter(20).number(group).number(index).finish();
     for (const member of replica.configuration.voters) {
       if (member === context.self || !context.peers.isUp(member)) continue;

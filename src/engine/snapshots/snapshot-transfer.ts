@@ -4,8 +4,6 @@
  * messages are not delayed for long.
  *
  *     begin (which) → bytes already received · piece (offset, bytes) → ok · end → ok
- *
- * Release 0.4 may append a number to `end`, which is ignored.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -24,7 +24,6 @@ import {
   type ValuesMessage,
   type VersionedKey,
 } from './message.ts';
-import { RepeatedRequests } from './repeated-requests.ts';
 import { compareStamps, HybridClock } from './stamp.ts';
 import {
   bucketCount,
@@ -75,7 +74,7 @@ export interface Comparison {
   readonly round: number;
   /** Whether the peer was synced from the start of the round. */
   readonly isSynced: boolean;
-  /** Its report at the end of the round. Releases up to 0.7 send none. */
+  /** Its report at the end of the round. */
   readonly report: Report | undefined;
   /** The keys for which it had an older entry, or none. */
   readonly wanted: readonly EntryKey[];
@@ -84,9 +83,8 @@ export interface Comparison {
 /**
  * Why a peer does not take an entry: it is `full`, the entry is `ahead` of its clock, or it has one
  * that is ahead of ours, which leaves ours `behind`. A `restamped` entry was ahead of both clocks.
- * An `ignored` one went to a peer that sends no report.
  */
-export type Rejection = 'full' | 'ahead' | 'behind' | 'restamped' | 'ignored';
+export type Rejection = 'full' | 'ahead' | 'behind' | 'restamped';
 
 /** A message to a member, to be sent by packet or by stream according to its size. */
 export interface Outgoing {
@@ -116,7 +114,6 @@ export class ValuesReplica {
   readonly #broadcasts = new Broadcasts();
   /** The entries written here that no warning has named. */
   readonly #unreported = new WeakSet<Entry>();
-  readonly #requests = new RepeatedRequests();
   /** The recent rounds whose peer was synced when it sent its hashes. */
   readonly #syncedRounds = new Set<number>();
   readonly #firstRound: number;
@@ -207,7 +204,6 @@ export class ValuesReplica {
 
   /** Removes expired tombstones and returns their number. Call it periodically. */
   reap(): number {
-    this.#requests.keepOnly(this.#options.peers());
     return this.table.reap();
   }
 
@@ -267,15 +263,7 @@ export class ValuesReplica {
     if (!this.#isOpen(round)) return;
     const isSynced = this.#syncedRounds.delete(round);
     if (isSynced) this.markSynced();
-    if (report === undefined) this.#reportIgnored(peer, round, wanted);
     this.#options.onCompared({ peer, round, isSynced, report, wanted });
-  }
-
-  #reportIgnored(peer: string, round: number, wanted: readonly EntryKey[]): void {
-    const entries = wanted.flatMap((key) => this.table.get(key) ?? []);
-    const own = entries.filter((entry) => this.#unreported.has(entry));
-    const ignored = this.#requests.record(peer, own, { round, lastRound: this.#round });
-    this.#rejected('ignored', peer, ignored);
   }
 
   /** Returns the entries that `peer` wants, and reports those that it will reject. */

@@ -18,6 +18,7 @@ export interface ServiceOptions extends StoreLimits, TransferOptions {
   readonly packetBytesMax: number;
   readonly retransmitMult: number;
   readonly compareIntervalMs: number;
+  readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void;
   /** Called when the first value or map is opened, to advertise that this member shares values. */
   readonly awake: () => void;
 }
@@ -31,8 +32,6 @@ const rejections: Readonly<Record<Rejection, string>> = {
     'a member rejects shared values written here as too far ahead of its clock. Correct the clocks',
   behind:
     'shared values written here lose to ones that were too far ahead of the local clock. Correct the clocks, and write them again',
-  ignored:
-    'a member of release 0.7 or older does not take shared values written here. Check the clocks, and its limits in `values`',
   restamped:
     'shared values were rejected because the clock was ahead when they were written. They are sent again with the corrected time',
 };

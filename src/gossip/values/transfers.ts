@@ -31,7 +31,6 @@ export interface TransferOptions {
   /** Returns the joins in flight, which may add peers. */
   readonly joins: () => readonly Promise<unknown>[];
   readonly send: (outgoing: Outgoing) => void;
-  readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
 export class Transfers {
@@ -67,7 +66,6 @@ export class Transfers {
     let missing: readonly string[] = [];
     let compared = new Set<string>();
     let last: string | undefined;
-    let olderPeer: string | undefined;
     for (;;) {
       signal?.throwIfAborted();
       if (this.#closed) throw new QuorateError('gossip-stopped', 'the agent is closed');
@@ -76,8 +74,7 @@ export class Transfers {
       const hasOneGone = missing.some((name) => !present.has(name) && !compared.has(name));
       if (hasOneGone) compared = new Set();
       missing = [...present].filter((name) => !compared.has(name));
-      if (clock.monotonicMs() >= endMs && missing.length > 0)
-        return this.#timedOut(missing, olderPeer);
+      if (clock.monotonicMs() >= endMs && missing.length > 0) throw pullTimeout(missing);
       if (missing.length === 0 && !isJoining()) break;
       const peer = this.#mostResponsive(missing, misses);
       if (peer === undefined) {
@@ -95,7 +92,6 @@ export class Transfers {
       }
       compared.add(peer);
       last = peer;
-      if (comparison.report === undefined) olderPeer = peer;
     }
     // A lone member has learned nothing that others could rely on.
     if (last !== undefined) this.#replica.markSynced();
@@ -146,14 +142,6 @@ export class Transfers {
     return report.isJoining || report.peerCount > this.#options.peers().length;
   }
 
-  /** Release 0.7 can ignore a member that returned, so one response from it must do, as it did. */
-  #timedOut(missing: readonly string[], olderPeer: string | undefined): string {
-    const message = `could not pull shared values from ${missing.length} live members, such as "${missing[0]}", within ${pullMsMax} ms. Check that UDP and TCP reach them`;
-    if (olderPeer === undefined) throw new QuorateError('timeout', message);
-    this.#options.warn(message, {});
-    return olderPeer;
-  }
-
   /** Picks at random among the peers that have missed the fewest responses. */
   #mostResponsive(
     peers: readonly string[],
@@ -198,6 +186,11 @@ export class Transfers {
       signal?.addEventListener('abort', end);
     });
   }
+}
+
+function pullTimeout(missing: readonly string[]): QuorateError {
+  const text = `could not pull shared values from ${missing.length} live members, such as "${missing[0]}", within ${pullMsMax} ms. Check that UDP and TCP reach them`;
+  return new QuorateError('timeout', text);
 }
 
 /** Returns a function that tells whether a join that is in flight now still is. */

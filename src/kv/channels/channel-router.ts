@@ -1,12 +1,11 @@
 /** Runs the channel hub while this member leads, and otherwise forwards its requests. */
-import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Leadership } from '../../member/groups/leadership.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import type { CallOptions } from '../api.ts';
 import { HandOver, type HandOverHost } from './hand-over.ts';
 import { ChannelHub, type HubHost } from './hub.ts';
-import { encodePacket, inFlightBytesMax, statuses } from './protocol.ts';
+import { inFlightBytesMax } from './protocol.ts';
 
 export interface ChannelRouterInit extends Omit<HubHost, 'waitMsMax'>, HandOverHost {
   forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array>;
@@ -29,7 +28,6 @@ export class ChannelRouter {
     const { proposer, forward } = this.#init;
     if (proposer.leadership.isLeader) return this.lead(request, options);
     if (request[0] === messageKinds.channelPoll) return forward(request, options);
-    if (this.#hasOlderMembers()) return encodePacket({ type: statuses.olderMembers });
     if (this.#forwardedBytes >= inFlightBytesMax)
       throw new QuorateError('too-many-requests', 'too many channel messages are in flight');
     this.#forwardedBytes += request.length;
@@ -43,7 +41,6 @@ export class ChannelRouter {
   async lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { proposer, clock } = this.#init;
     if (request[0] === messageKinds.channelSend) {
-      if (this.#hasOlderMembers()) return encodePacket({ type: statuses.olderMembers });
       // A deposed leader would accept messages that the subscribers of its successor miss without a gap.
       while (clock.monotonicMs() - this.#confirmedMs > proposer.electionTimeoutMs / 2) {
         const askedMs = clock.monotonicMs();
@@ -71,12 +68,5 @@ export class ChannelRouter {
   close(): void {
     this.#handOver.close();
     this.#hub.endAll();
-  }
-
-  /** Channels store nothing, so they need not wait until the release is active. */
-  #hasOlderMembers(): boolean {
-    const { member } = this.#init;
-    if (member.isClosing || member.engine.has('channels')) return false;
-    return member.engine.peers.anyLacks(member.engine.cluster.participants, releaseOf('channels'));
   }
 }

@@ -5,7 +5,6 @@
  * one serves nothing until it has them all, or has given up. So no message is accepted without the sessions
  * that it is for. If a term lies in between or anything fails, the sessions end, and their stores report gaps.
  */
-import { releaseOf } from '../../base/behaviours.ts';
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -72,7 +71,7 @@ export class HandOver {
     if (this.#servedTerm === servedTerm) return;
     this.#endArrival();
     if (servedTerm !== undefined) this.#startSending(servedTerm);
-    if (isLeader && previous?.term === term - 1 && this.#isSupported())
+    if (isLeader && previous?.term === term - 1 && !this.#host.member.isClosing)
       this.#expect(previous.term, previous.leader);
   }
 
@@ -87,7 +86,7 @@ export class HandOver {
     const { member, proposer, logger } = this.#host;
     if (member.isClosing || proposer.closed) return undefined;
     if (this.arrival !== undefined) return this.arrival.then(this.beforeClosing);
-    if (this.#hub.isEmpty || !this.#isSupported()) return this.#sending;
+    if (this.#hub.isEmpty) return this.#sending;
     const { voters } = proposer.group.status().configuration;
     if (!voters.some((id) => id !== member.id && this.#isUp(id))) return undefined;
     return proposer.group.transferLeadership(0, { timeoutMs: transferMsMax }).then(
@@ -99,17 +98,6 @@ export class HandOver {
   #isUp(peer: number): boolean {
     const { member } = this.#host;
     return !member.isClosing && member.engine.peers.isUp(peer);
-  }
-
-  /** Nothing is stored, so the release need not be active. */
-  #isSupported(): boolean {
-    const { member } = this.#host;
-    if (member.isClosing) return false;
-    const { engine } = member;
-    return (
-      engine.has('channel-hand-over') ||
-      !engine.peers.anyLacks(engine.cluster.participants, releaseOf('channel-hand-over'))
-    );
   }
 
   #startSending(term: number): void {
@@ -130,7 +118,7 @@ export class HandOver {
     while (this.#last?.term === term && leftMs() > 0 && !proposer.closed)
       await sleep(clock, leftMs(), [this.#changed]);
     const hasSuccessor = this.#last?.term === term + 1 && !this.#last.isLeader;
-    if (!hasSuccessor || !this.#isSupported()) return;
+    if (!hasSuccessor || this.#host.member.isClosing) return;
     for (const chunk of chunksOf(term, sessions))
       await proposer.callLeader(chunk, { timeoutMs: Math.max(1, leftMs()) });
   }

@@ -19,12 +19,7 @@ export function encodeForwarded({ caller, request }: ForwardedRequest): Uint8Arr
 /** @throws QuorateError `malformed-message` */
 export function decodeForwarded(payload: Uint8Array): ForwardedRequest {
   const reader = new ByteReader(payload);
-  if (reader.byte() !== leaderRequestKinds.store) {
-    // Release 0.4 adds the sender's id and term, and whether it may lag.
-    reader.number();
-    reader.number();
-    reader.flag();
-  }
+  reader.byte();
   const caller = reader.flag() ? { user: reader.text(), revision: reader.number() } : undefined;
   return { caller, request: reader.raw(reader.remaining) };
 }

@@ -11,13 +11,11 @@ import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import {
   encodeMessage,
-  encodeResponse,
   isForChannels,
   isLongPoll,
   messageKinds,
 } from '../../primitives/native/protocol.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
-import { emptyBytes } from '../../raft/entry.ts';
 import type { CallOptions } from '../api.ts';
 import { ChannelRouter } from '../channels/channel-router.ts';
 import type { Housekeeping } from '../housekeeping.ts';
@@ -91,9 +89,7 @@ export class StoreRouter {
           ? this.#proposeInGroup(command, options)
           : this.#propose(command, options),
     });
-    for (const kind of ['store', 'storeWithSender', 'storeAnnounced'] as const)
-      proposer.onLeaderCall(leaderRequestKinds[kind], (payload) => this.#serveFollower(payload));
-    proposer.onLeaderCall(leaderRequestKinds.probe, async () => emptyBytes);
+    proposer.onLeaderCall(leaderRequestKinds.store, (payload) => this.#serveFollower(payload));
     proposer.onLeaderCall(leaderRequestKinds.clock, (payload) =>
       this.#downtime.answer(payload.subarray(1)),
     );
@@ -150,8 +146,6 @@ export class StoreRouter {
 
   #serveFollower(payload: Uint8Array): Promise<Uint8Array> {
     const { caller, request } = decodeForwarded(payload);
-    // A follower of release 0.4 forwards small reads too. An empty response makes it read locally.
-    if (request[0] === messageKinds.queries) return Promise.resolve(emptyBytes);
     const options = { caller, signal: undefined, timeoutMs: undefined };
     return isForChannels(request)
       ? this.#channels.lead(request, options)
@@ -187,12 +181,7 @@ export class StoreRouter {
       voters: () => member.members().flatMap(({ id, role }) => (role === 'voter' ? [id] : [])),
       isLeader: () => proposer.leadership.isLeader,
       isEnabled: () =>
-        !member.isClosing &&
-        // Just after a start, features may be unknown, but a saved clock offset proves this one
-        // active.
-        (member.engine.has('downtime') || anchor.nowMs !== undefined) &&
-        machine.isComplete &&
-        machine.store.format !== undefined,
+        !member.isClosing && machine.isComplete && machine.store.format !== undefined,
       nowMs: () => this.#service.nowMs,
       catchUp: async () => this.#catchUp({}),
       resume: (nowMs) => this.#service.resume(nowMs),
@@ -234,7 +223,7 @@ export class StoreRouter {
   }
 
   async #forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
-    const { member, proposer, requestBytesMax } = this.#init;
+    const { proposer } = this.#init;
     // Wait for a leader with a read, because `callLeader` would fail at once during an election.
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
@@ -253,12 +242,6 @@ export class StoreRouter {
       const { code, message } = error;
       const writes =
         request[0] === messageKinds.commands || request[0] === messageKinds.channelSend;
-      const isStatusRequest =
-        request[0] === messageKinds.status || request[0] === messageKinds.finalize;
-      // A leader of release 0.2 does not know the call.
-      if (code === 'malformed-message' && isStatusRequest && !member.engine.has('store-commands')) {
-        return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
-      }
       // The leader has no handler for the request. Its service may still be starting.
       if (code === 'unknown-group' || isUnknownRequestKind(error)) throw notLeader();
       if (leaderChanged.aborted) {
@@ -297,8 +280,7 @@ function notLeader(): QuorateError {
 /**
  * Whether the leader has no handler for the request. Released members report that as
  * `malformed-message` and recognize it only by its text, so it cannot get a code of its own.
- * Release 0.2 words it as "no question".
  */
 function isUnknownRequestKind({ code, message }: QuorateError): boolean {
-  return code === 'malformed-message' && /unknown leader request kind|no question/.test(message);
+  return code === 'malformed-message' && message.includes('unknown leader request kind');
 }

@@ -18,7 +18,7 @@ export interface ManagedStatus {
   readonly failuresTolerated: number;
   /** The age of the oldest change that is not in the bucket yet; 0 if there is none. Absent without a bucket. */
   readonly backupAgeMs?: number;
-  /** Whether new uploads are encrypted. Absent without a bucket, or if the leader runs 0.6 or older. */
+  /** Whether new uploads are encrypted. Absent without a bucket. */
   readonly isBackupEncrypted?: boolean;
   /** Says that the backup has stalled, and why. Absent while it keeps up. */
   readonly backupProblem?: string;
@@ -36,7 +36,7 @@ export interface ManagedStatus {
    * kept, in Unix milliseconds. Later writes may be lost. Absent if there was none.
    */
   readonly lastRecovery?: { readonly atMs: number; readonly keptUntilMs: number };
-  /** The release whose formats the cluster stores, such as `0.6`. Absent if its leader runs 0.5 or older. */
+  /** The release whose formats the cluster stores, such as `0.8`. */
   readonly release?: string;
   /**
    * Set while an upgrade can be rolled back to `release`. `untilMs` is the deadline in Unix milliseconds,

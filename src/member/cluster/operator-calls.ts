@@ -28,8 +28,6 @@ export type ClusterRequest =
   /** With `faults`, the responding member also asks the other members for their problems. */
   | { readonly type: 'status'; readonly faults?: boolean; readonly roles?: boolean }
   | { readonly type: 'announce-learner'; readonly address: string }
-  /** What release 0.6 sends. Its members would answer it for their own release only. */
-  | { readonly type: 'finalize-release' }
   /** Fails on a member that is older than `release`. */
   | { readonly type: 'finalize-up-to'; readonly release: string }
   | { readonly type: 'promote'; readonly member: MemberId }
@@ -46,8 +44,8 @@ export interface ClusterStatus {
     readonly faults?: readonly string[];
   })[];
   readonly groups: readonly GroupInfo[];
-  /** Why the responding member cannot accept writes. Absent in responses of earlier releases. */
-  readonly problems?: readonly string[];
+  /** Why the responding member cannot accept writes. */
+  readonly problems: readonly string[];
   /** Set if the responding member's configured peers belong to another cluster. */
   readonly split?: string | undefined;
   /**
@@ -155,8 +153,6 @@ export class OperatorCalls {
     switch (request.type) {
       case 'announce-learner':
         return learners.announce(request.address);
-      case 'finalize-release':
-        return finalizeRelease(this.#member.engine, this.#member.manager);
       case 'finalize-up-to':
         if (!releases.some((known) => known === request.release))
           throw new QuorateError('malformed-message', `unknown release "${request.release}"`);

@@ -70,7 +70,7 @@ export async function removeMember(
   for (;;) {
     const removedBefore = engine.system.state.removed.length;
     if (isChecked) await checkMajority(host, id, { signal, untilMs, isRemote });
-    const condition = isChecked && engine.has('member-checks') ? { removedBefore } : {};
+    const condition = isChecked ? { removedBefore } : {};
     try {
       const limits = { ...options, timeoutMs: leftMs() };
       await propose({ type: 'remove-member', id, ...condition }, limits);

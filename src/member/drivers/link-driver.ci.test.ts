@@ -1,10 +1,12 @@
 /** The link driver on real loopback streams, and in the simulated world. */
+
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { recordsOf } from '../../../test/peers/wired-peers.ts';
 import { untilReal } from '../../../test/ports/harness.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { knownFeatures } from '../../base/features.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import type { PeerRecord } from '../../engine/peers/handshake.ts';
 import type { PeerEvent } from '../../engine/peers/peer-event.ts';
@@ -51,7 +53,7 @@ class Running {
     };
     const mac = undefined;
     this.peers = new Peers({
-      self: { clusterId: 7, member, incarnation: 1000 + member, features: [], mac },
+      self: { clusterId: 7, member, incarnation: 1000 + member, features: knownFeatures, mac },
       settings: { ...peerDefaults, ...options.settings },
       handler,
       messages: {

@@ -41,7 +41,7 @@ export class CommandOffers {
   update(delayMs = 0): void {
     const host = this.#host;
     if (this.#cancel !== undefined || host.isClosing) return;
-    if (!host.engine.has('command-offers') || host.engine.holdsRequests) return;
+    if (!host.engine.isAtMinimumLevel || host.engine.holdsRequests) return;
     this.#cancel = host.after(delayMs, () => void this.#report());
   }
 

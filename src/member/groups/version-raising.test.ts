@@ -6,7 +6,7 @@ import type { Logger } from '../../ports/logger.ts';
 import { type RaisedGroup, type RaisingHost, VersionRaising } from './version-raising.ts';
 
 /** A single-member group whose machine defines version 2 while `active` is the active version. */
-function raised(failures: number, { leads = false, knows = true, code = 'no-leader' } = {}) {
+function raised(failures: number, { leads = false, code = 'no-leader' } = {}) {
   const proposed: string[] = [];
   const warnings: string[] = [];
   const delays: number[] = [];
@@ -14,7 +14,7 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
   const announced = new Map<number, number>();
   let left = failures;
   const machine = {
-    definition: { version: 2, chain: [{ version: 2 }, { version: 1 }] },
+    definition: { version: 2, chain: [2, 1].map((version) => ({ version, prefill: true })) },
     activeVersion: 1,
     state: { definition: { state: { seats: 1 } } },
     outdatedUpTo: 0,
@@ -40,7 +40,7 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
   };
   const host = {
     id: 1,
-    engine: { has: () => knows, replica: () => ({}) },
+    engine: { replica: () => ({}) },
     logger: { warn: (_facts: object, text: string) => void warnings.push(text) } as Logger,
     after(delayMs: number, callback: () => void) {
       delays.push(delayMs);
@@ -74,11 +74,7 @@ test("logs a failed proposal to announce the member's state machine version, and
   expect(timers).toEqual([]);
 });
 
-test('the leader activates the next state machine version only once all members can migrate state outside collections', async () => {
-  const late = raised(0, { leads: true, knows: false });
-  late.raising.update();
-  await late.goOn();
-  expect(late.machine.activeVersion).toBe(1);
+test('the leader activates the next state machine version, and retries that', async () => {
   const { raising, proposed, warnings, machine, goOn } = raised(2, { leads: true });
   raising.update();
   for (let n = 0; n < 5; n++) await goOn();
@@ -89,7 +85,7 @@ test('the leader activates the next state machine version only once all members 
 
 test('the leader does not activate a state machine version that is missing from its own chain of versions', async () => {
   const { raising, proposed, machine, goOn } = raised(0, { leads: true });
-  machine.definition.chain = [{ version: 3 }, { version: 1 }];
+  machine.definition.chain = [3, 1].map((version) => ({ version, prefill: true }));
   raising.update();
   for (let n = 0; n < 3; n++) await goOn();
   expect(proposed).toEqual(['announce']);

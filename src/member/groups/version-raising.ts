@@ -12,7 +12,6 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { encodeEntry, type TypedEntry } from '../../machine/command-wire.ts';
 import { nextTarget } from '../../machine/migration.ts';
-import { partsOf } from '../../machine/part-metadata.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -22,7 +21,7 @@ import type { ProposeOptions } from './group.ts';
 /** What this needs of the member. */
 export interface RaisingHost {
   readonly id: number;
-  readonly engine: Pick<Engine, 'has' | 'replica'> & { readonly holdsRequests?: boolean };
+  readonly engine: Pick<Engine, 'replica'> & { readonly holdsRequests?: boolean };
   readonly logger: Logger;
   after(delayMs: number, callback: () => void): Cancel;
 }
@@ -80,12 +79,11 @@ export class VersionRaising {
     const common = this.#versionOfAll();
     if (common <= active) return;
     const target = nextTarget(machine.definition, active, common);
-    const keepsPlain = target.keepsPlain && engine.has('plain-values-kept');
-    // Release 0.1 would reset the non-collection fields, so wait until no member runs that release.
-    const { state } = machine.state.definition;
-    const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');
-    if (hasPlain && keepsPlain !== target.keepsPlain) return;
-    const entry = { type: 'activate', version: target.version, keepsPlain } as const;
+    const entry = {
+      type: 'activate',
+      version: target.version,
+      keepsPlain: target.keepsPlain,
+    } as const;
     if (leadership.isLeader) this.#propose(entry);
     else this.#wonder(entry);
   }

@@ -209,7 +209,7 @@ const takeover = argument('cluster/record/takeover.ts', [
   ],
   [
     'leaves only the winner named',
-    changes('pair: undefined,\n    sole: mayNameSole', 'sole: mayNameSole'),
+    changes('pair: undefined,\n    sole: by', 'sole: by'),
     changesTest('a takeover blocks the other voter'),
   ],
   [
@@ -225,8 +225,8 @@ const takeover = argument('cluster/record/takeover.ts', [
   [
     'The loser cannot commit without the winner',
     codeIn('cluster/record/record-keeper')(
-      'const mayNameSole =',
-      'member.standInFor(evicted); const mayNameSole =',
+      'await this.update((found) => takenOver(',
+      'member.standInFor(evicted); await this.update((found) => takenOver(',
     ),
     failures('let only one side of a partition continue'),
   ],

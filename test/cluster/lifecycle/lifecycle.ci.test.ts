@@ -98,8 +98,8 @@ test.each<[string, number, Partial<Rules>, RegExp]>([
     'a takeover by a member that the record has dropped',
     1,
     {
-      takenOver: (found, id, takeover, names) =>
-        changes.takenOver(found && { ...found, sole: takeover.by }, id, takeover, names),
+      takenOver: (found, id, takeover) =>
+        changes.takenOver(found && { ...found, sole: takeover.by }, id, takeover),
     },
     unsafe,
   ],

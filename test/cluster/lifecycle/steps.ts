@@ -239,7 +239,7 @@ export function changed(rules: Rules, found: ClusterRecord | undefined, request:
     case 'withdraw':
       return rules.withdrawn(found, request.claim);
     case 'takeover':
-      return rules.takenOver(found, request.clusterId, request.takeover, true);
+      return rules.takenOver(found, request.clusterId, request.takeover);
     case 'seal':
       return rules.sealed(found, request.own, { groups: [] });
   }

@@ -188,7 +188,6 @@ export function viewOf(world: State, self: Replica): RoleView {
     bucket: 'working',
     storeId,
     holdsSessions: false,
-    isUpgraded: true,
     isFirstRound: false,
     candidates: 'none',
     record: isOwn ? self.known : undefined,

@@ -55,13 +55,11 @@ function survivor(name: string, group: Omit<Position['groups'][0], 'name'>): Sur
 test('the best survivor is chosen by term before index, and must have the end of the backup', () => {
   const long = survivor('long', { index: 5, term: 2, tail: [{ index: 20, term: 2 }] });
   const recent = survivor('recent', { index: 5, term: 2, tail: [{ index: 8, term: 3 }] });
-  const released = survivor('released', { index: 9 });
   const best = (survivors: Survivor[], index = 0, term = 0) =>
     bestSurvivor(survivors, { ends: [{ name: 'kv', index, term }] })?.name;
   expect(best([long, recent])).toBe('recent');
   expect(best([long, recent], 7, 2)).toBe('long');
   expect(best([long, recent], 9, 3)).toBeUndefined();
-  expect(best([recent, released])).toBe('released');
 });
 
 test('a restore refuses while the backup grows, although no member responds, unless it is forced', async () => {

@@ -1,4 +1,4 @@
-/** Upgrades stores of release 0.3 to the current build, over real connections. */
+/** Upgrades stores of the latest release to the current build, over real connections. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -6,12 +6,12 @@ import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { openStore, type Store } from '../../../src/store.ts';
-import { releasedCheckout } from '../../compat/released.ts';
+import { latestRelease, releasedCheckout } from '../../compat/released.ts';
 import { freePorts } from '../../processes/ports.ts';
 import { patienceMs, until } from '../../processes/waiting.ts';
 
-async function startReleased(context: TestContext, secret: string | string[]) {
-  const checkout = await releasedCheckout(context, 'e5ad7aa');
+async function startReleased(context: TestContext) {
+  const checkout = await releasedCheckout(context, latestRelease);
   const released = await import(pathToFileURL(path.join(checkout, 'dist/src/store.js')).href);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-adoption-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -21,7 +21,14 @@ async function startReleased(context: TestContext, secret: string | string[]) {
   }));
   const open = async (name: string, more: object, opener = openStore): Promise<Store> => {
     const dataDir = path.join(folder, name);
-    const store = await opener({ name, dataDir, secret, logger, timeoutMs: patienceMs, ...more });
+    const store = await opener({
+      name,
+      dataDir,
+      secret: 'shared',
+      logger,
+      timeoutMs: patienceMs,
+      ...more,
+    });
     onTestFinished(() => store.close());
     return store;
   };
@@ -42,14 +49,8 @@ async function startReleased(context: TestContext, secret: string | string[]) {
   return { folder, stores, open, deploy };
 }
 
-test('a released cluster whose `secret` is a list can be upgraded in a rolling deploy', async (context) => {
-  const { stores, deploy } = await startReleased(context, ['a', 'b']);
-  await deploy({});
-  expect(await stores[0]!.counter('n').get()).toBe(9);
-});
-
 test('a released cluster adopts `cluster` in the deploy that upgrades it, and then scales to zero', async (context) => {
-  const { folder, stores, open, deploy } = await startReleased(context, 'shared');
+  const { folder, stores, open, deploy } = await startReleased(context);
   const patient = { leaveTimeoutMs: patienceMs, failAfterMs: patienceMs };
   const options = { thread: false, cluster: { bucket: path.join(folder, 'bucket'), ...patient } };
   await deploy(options);

@@ -163,6 +163,7 @@ export class FakeMember {
           );
         },
       },
+      isAtMinimumLevel: true,
       knows: (release: Release) => this.releases.includes(release),
       replica: (id: number) => replicas.get(id),
       replicas: () => replicas.values(),

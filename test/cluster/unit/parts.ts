@@ -97,7 +97,6 @@ export function viewOf(fake: FakeMember, more: Partial<RoleView> = {}): RoleView
     record: recordOf(),
     storeId: 's',
     holdsSessions: false,
-    isUpgraded: true,
     isFirstRound: false,
     candidates: 'none',
     candidateKeyIds: [],

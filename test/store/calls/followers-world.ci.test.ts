@@ -1,8 +1,5 @@
 /** Reads on a follower are linearizable, and replication to a slow one is bounded. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ByteWriter } from '../../../src/base/binary.ts';
-import { leaderRequestKinds, Proposer } from '../../../src/kv/proposer.ts';
-import { encodeMessage, messageKinds } from '../../../src/primitives/native/protocol.ts';
+import { describe, expect, it, vi } from 'vitest';
 import { numbers } from '../support/rig.ts';
 import {
   followerWorld,
@@ -48,19 +45,6 @@ describe('a read on a follower', () => {
     const changes = store.watch({ prefix: 'key' });
     await w.run(leader.store.put('key', 'later'));
     expect((await w.run(changes.next())).value).toMatchObject({ value: 'later' });
-  });
-
-  it('is declined by the leader if a released follower forwards it', async () => {
-    const { w, followers } = await followerWorld();
-    const { member, store } = followers[0]!;
-    const callLeader = vi.spyOn(Proposer.prototype, 'callLeader');
-    onTestFinished(() => callLeader.mockRestore());
-    await w.run(store.put('key', 'new'));
-    const payload = new ByteWriter().byte(leaderRequestKinds.storeWithSender);
-    payload.number(member.id).number(1).flag(true).flag(false);
-    payload.raw(encodeMessage(messageKinds.queries, '{"calls":[["get","key",0]]}'));
-    const proposer = callLeader.mock.contexts.at(-1) as Proposer;
-    expect(await w.run(proposer.callLeader(payload.finish()))).toHaveLength(0);
   });
 
   it.each(['pause', 'crash'] as const)('succeeds after a %s of the leader', async (fault) => {

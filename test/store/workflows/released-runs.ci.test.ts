@@ -6,7 +6,6 @@ import { temporaryDirectory } from '../../../src/platform/files/temporary-direct
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { openStore, type Store, type WorkflowRun } from '../../../src/store.ts';
 import { releasedCheckout } from '../../compat/released.ts';
-import { deploy } from '../../console/queue-fixtures.ts';
 import { until } from '../../processes/waiting.ts';
 import { numbers } from '../support/rig.ts';
 
@@ -116,22 +115,4 @@ it('runs that release 0.5 left asleep, in a race, in a map or after continueAsNe
     'continued',
   ]);
   expect([newKeys, done.length]).toEqual([oldKeys, 5]);
-}, 240_000);
-
-it('a worker of release 0.5 works on this store, as version 0', async (context) => {
-  const checkout = await releasedCheckout(context, 'b235f3d3');
-  const released = await import(pathToFileURL(join(checkout, 'dist/src/store.js')).href);
-  const { store, flags } = await deploy('server');
-  const old: Store = released.connectStore({ endpoints: flags[1], logger });
-  onTestFinished(() => old.close());
-  const newer = store.workflow('w', undefined, { version: 1 });
-  const id = await newer.push(0);
-  const flow = old.workflow('w');
-  void flow.work((value, run) =>
-    value === 0 ? run.continueAsNew(1) : value === 1 ? run.invoke('c', flow, 2) : 'old',
-  );
-  expect(await flow.result(await store.workflow('w').push(0, { name: 'n' }))).toBe('old');
-  expect(await newer.get(id)).toMatchObject({ attempts: 0, awaitsCode: true });
-  void newer.work(() => 'new');
-  expect(await flow.result(id)).toBe('new');
 }, 240_000);
