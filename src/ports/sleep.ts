@@ -1,6 +1,6 @@
 /** Waiting on a clock: for a delay, for a later turn, or for work with a time limit. */
 import { assert } from '../base/assert.ts';
-import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../base/cancel-signal.ts';
 import type { Cancel } from './callbacks.ts';
 import { type Clock, timerDelayMsMax } from './clock.ts';
 
@@ -53,4 +53,16 @@ export function waitAtMost<Value>(
     const cancel = clock.after(limitMs, () => resolve(undefined));
     work.finally(cancel).then(resolve, reject);
   });
+}
+
+/** Resolves to whether `work`, which must not reject, ends within the limit. */
+export async function endsWithin(
+  clock: Pick<Clock, 'after'>,
+  limitMs: number,
+  work: Promise<unknown>,
+): Promise<boolean> {
+  const ended = new CancelController();
+  void work.then(() => ended.fire(undefined));
+  await sleep(clock, limitMs, [ended]);
+  return ended.aborted;
 }

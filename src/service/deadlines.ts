@@ -1,5 +1,5 @@
 /** The time that each step of a shutdown gets. Pure. */
-import { graceMsDefault } from '../store/runtime/closing.ts';
+import { graceMsDefault } from '../store/runtime/shutdown.ts';
 
 /** Durations from the start of a shutdown, in the order in which they pass. */
 export interface Deadlines {

@@ -12,8 +12,8 @@ import { ManualClock, type RealTime } from './backends/manual-clock.ts';
 import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
 import { type StoreOptions, storeOptionNames } from './backends/store-options.ts';
-import { drainMsOf } from './runtime/closing.ts';
 import { handlerContext } from './runtime/handler-context.ts';
+import { drainMsOf } from './runtime/shutdown.ts';
 import { Store } from './store.ts';
 
 /** Options of `memoryStore()`. */

@@ -44,18 +44,18 @@ import { allQueues, type QueueInfo } from './queues/item-info.ts';
 import { Queue } from './queues/queue.ts';
 import { type AnyEvents, Workflow, type WorkflowOptions } from './queues/workflow.ts';
 import { backupOf } from './runtime/backup.ts';
-import {
-  closeRemoved,
-  closeStore,
-  drainMsOf,
-  graceMsDefault,
-  memberStoppedWhileClosing,
-} from './runtime/closing.ts';
 import { Core } from './runtime/core.ts';
 import { Flushes } from './runtime/flush.ts';
 import { healthOf, type StoreHealth } from './runtime/health.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from './runtime/options.ts';
 import { replacePredecessor } from './runtime/predecessor.ts';
+import {
+  closeRemoved,
+  drainMsOf,
+  graceMsDefault,
+  memberStoppedWhileClosing,
+  shutDown,
+} from './runtime/shutdown.ts';
 import {
   deleteJob,
   type Job,
@@ -703,7 +703,10 @@ export class Store extends Keyspace<string> {
     checkOptions(options, { drainMs: true, graceMs: 'number' }, this.#core.isStrict);
     const drainMs = drainMsOf(this.#core, options);
     if (drainMs !== undefined) void this.#core.tasks.shortenDrain(drainMs);
-    this.#closing ??= closeStore(this.#core, drainMs ?? 0, options.graceMs ?? graceMsDefault);
+    this.#closing ??= shutDown(this.#core, {
+      drainMs: drainMs ?? 0,
+      graceMs: options.graceMs ?? graceMsDefault,
+    }).then(() => {});
     return this.#closing;
   }
 

@@ -127,7 +127,7 @@ export class Lifecycle implements Application {
     // `work()` rejects invalid options at once, and those that the cluster lacks once it responds.
     await Promise.race([ended, endOfTurn(this.#clock)]);
     void ended.catch(async (error: QuorateError) => {
-      if (this.#shutdown.hasBegun || store.core.tasks.ending.aborted) return;
+      if (this.#shutdown.hasBegun || store.core.phase.hasReached('ending')) return;
       await this.shutDown();
       this.#onStopped(error);
     });

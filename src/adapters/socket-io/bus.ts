@@ -257,10 +257,10 @@ export class Bus {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const { client, clock, tasks } = this.#core;
+    const { client, clock, phase } = this.#core;
     let resumeAfter: number | undefined;
     let wasRestored = false;
-    while (!signal.aborted && !tasks.ending.aborted) {
+    while (!signal.aborted && !phase.hasReached('ending')) {
       this.#isReading = true;
       try {
         const calledMs = clock.wallMs();
@@ -286,7 +286,7 @@ export class Bus {
           }
         }
       } catch (error) {
-        if (signal.aborted || tasks.ending.aborted) break;
+        if (signal.aborted || phase.hasReached('ending')) break;
         this.#stoppedReading();
         this.#listener.failed(error);
         if (hasCode(error, 'out-of-range')) {

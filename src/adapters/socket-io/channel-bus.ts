@@ -100,11 +100,12 @@ export class ChannelBus implements MessageBus {
 
   /** Earlier messages arrive before the batch comes back. It may be dropped, so the wait is limited. */
   async #echoOf({ published }: Batch, sequence: number): Promise<void> {
-    const { clock, tasks } = this.#core;
+    const { clock, phase } = this.#core;
     const echoed = new Promise<void>((resolve) => this.#echoes.set(sequence, resolve));
     try {
       await published;
-      if (this.#subscription && !tasks.ending.aborted) await waitAtMost(clock, echoMsMax, echoed);
+      if (this.#subscription && !phase.hasReached('ending'))
+        await waitAtMost(clock, echoMsMax, echoed);
     } finally {
       this.#echoes.delete(sequence);
     }
@@ -131,9 +132,9 @@ export class ChannelBus implements MessageBus {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const { client, tasks } = this.#core;
+    const { client, phase } = this.#core;
     const onGap = (): void => this.#listener.resumed();
-    for (let failures = 0; !signal.aborted && !tasks.ending.aborted;) {
+    for (let failures = 0; !signal.aborted && !phase.hasReached('ending');) {
       try {
         const batches = this.#channel.subscribe({ signal, onGap });
         // The iterator reports the same error.

@@ -35,7 +35,7 @@ export class Presence {
     this.#listener = listener;
     whenFired(
       [this.#stopped],
-      whenFired([core.tasks.ending], () => this.stop()),
+      whenFired([core.phase.signal('ending')], () => this.stop()),
     );
     const hold = (): Promise<void> => this.#supervise('announce a server', () => this.#hold());
     void this.#supervise('watch the other servers', () => this.#follow()).then(() => {

@@ -106,7 +106,7 @@ export class Replays {
     } finally {
       cancel();
     }
-    core.tasks.throwIfEnding();
+    core.phase.throwIfReached('ending');
     throw timedOut(timeoutMs);
   }
 }

@@ -85,7 +85,7 @@ export class Channel<Value, Given = Value> {
    *   `native-store-required`, `access-denied`, `over-quota` beyond 100,000 subscriptions
    */
   subscribe(options: ChannelSubscribeOptions = noOptions): ChannelSubscription<Value> {
-    const { isStrict, tasks, logger } = this.#core;
+    const { isStrict, phase, logger } = this.#core;
     checkOptions(options, subscribeOptionNames, isStrict);
     const reportGap = async (): Promise<void> => {
       try {
@@ -95,7 +95,7 @@ export class Channel<Value, Given = Value> {
       }
     };
     const subscriber = new Subscriber(this.#channel, reportGap);
-    const unlisten = whenFired([options.signal ?? undefined, tasks.ending], (reason) =>
+    const unlisten = whenFired([options.signal ?? undefined, phase.signal('ending')], (reason) =>
       subscriber.stop(reason),
     );
     whenFired([subscriber.ended], unlisten);

@@ -67,10 +67,10 @@ export class Link {
   #lastFailure: unknown;
   #onSettled: (() => void) | undefined;
 
-  constructor({ client, clock, tasks }: Core) {
+  constructor({ client, clock, tasks, phase }: Core) {
     this.#client = client;
     this.deliveries = new Lane(clock);
-    tasks.ending.subscribe(() => {
+    phase.signal('ending').subscribe(() => {
       if (this.#pending.size > 0)
         void tasks.run(() => new Promise<void>((resolve) => (this.#onSettled = resolve)), true);
     });

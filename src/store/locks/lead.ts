@@ -1,5 +1,7 @@
 /** Leader election: one instance runs the handler, and the next takes over when it stops. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { whenFired } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
@@ -18,7 +20,7 @@ export function campaign(
     action: 'join a leader election',
     fields: { key },
     signal,
-    isFinal: () => core.tasks.ending.aborted,
+    isFinal: () => core.phase.hasReached('ending'),
   };
   return core.client.supervise(task, () => acquire(core, key, { signal }));
 }
@@ -37,20 +39,23 @@ export function lead<Result>(
     checkOptions(options, { signal: 'signal' }, core.isStrict);
     checkWork(work);
     const key = namedKey('lead', name);
-    const { tasks } = core;
+    const { tasks, phase } = core;
     for (;;) {
       // Rejecting now could end the process while the application still closes its dependencies.
-      if (tasks.interrupted.aborted) await tasks.untilEnding(options.signal);
+      if (phase.current === 'interrupted')
+        await new Promise((resolve) =>
+          whenFired([phase.signal('ending'), options.signal], resolve),
+        );
       const held = await campaign(core, key, options.signal);
       try {
-        tasks.throwIfEnding();
-        if (tasks.interrupted.aborted) continue;
+        phase.throwIfReached('ending');
+        if (phase.current === 'interrupted') continue;
         const result = await tasks.whileLeading(() => work(held));
         if (!held.lost) return result;
       } catch (err) {
         // A fenced write can fail before the session notices that its lease was revoked.
         await held.release();
-        if (tasks.interrupted.aborted && !tasks.ending.aborted && isClosingError(err)) continue;
+        if (phase.current === 'interrupted' && isClosingError(err)) continue;
         if (!held.lost) throw err;
         core.logger.info(
           { err, name },

@@ -94,7 +94,7 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release'>, Resul
     const held = await traceLockWait(key, take);
     let result: Result;
     try {
-      core.tasks.throwIfEnding();
+      core.phase.throwIfReached('ending');
       result = await inLockScope(() => work(held));
     } finally {
       await held.release();
@@ -130,11 +130,11 @@ export async function acquire(
   const untilMs = sinceMs + waitMs;
   // `waitMs` bounds the wait for other holders, not for the cluster.
   const deadline = new Deadline(
-    { clock, closed: core.tasks.ending },
+    { clock, closed: core.phase.signal('ending') },
     { signal, timeoutMs: waitMs + client.timeoutMs },
   );
   const prefix = `${fromText(key)}/`;
-  const { interrupted } = core.tasks;
+  const interrupted = core.phase.signal('interrupted');
   const isFromHook = interrupted.aborted;
   try {
     for (let failures = 1; ; failures++) {
@@ -227,10 +227,10 @@ class Hold implements HeldLock {
     this.#core = core;
     this.#place = place;
     withSignal(this, this.#lazy);
-    const { ending, interrupted } = core.tasks;
+    const { phase } = core;
     // A lock that a shutdown hook takes is not one of the handlers that were interrupted before it.
-    const interruption = interrupted.aborted ? undefined : interrupted;
-    this.#unlisten = whenFired([place.session.lost, ending, interruption, signal], (reason) =>
+    const shutdown = phase.signal(phase.hasReached('interrupted') ? 'ending' : 'interrupted');
+    this.#unlisten = whenFired([place.session.lost, shutdown, signal], (reason) =>
       this.#lazy.abort(() => reason),
     );
   }

@@ -126,7 +126,7 @@ async function attempt(
   core: Core,
   { key, held, work, keepMs }: Attempt,
 ): Promise<Done | undefined> {
-  core.tasks.throwIfEnding();
+  core.phase.throwIfReached('ending');
   const buffer = new WriteBuffer(core);
   const run = {
     key: held.key,

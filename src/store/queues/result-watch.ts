@@ -11,6 +11,7 @@ import { wireName } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { perStore } from '../runtime/per-store.ts';
+import { awaitedQueuesOf } from './awaited-queues.ts';
 import { decodeDetails, reviveError } from './error-details.ts';
 import { resultNotKept } from './handling.ts';
 import { TicketReturns, takeTickets } from './result-tickets.ts';
@@ -53,7 +54,7 @@ export async function resultOf(
     waiter = { id: wireId, resolve, reject };
   });
   watch.add(waiter);
-  core.tasks.windDown.setAwaited(queue, true);
+  awaitedQueuesOf(core).set(queue, true);
   try {
     const { state, result, error, stack, errorDetails } = await deadline.for(outcome);
     if (state === undefined)
@@ -80,7 +81,7 @@ export async function resultOf(
   } finally {
     deadline.end();
     if (watch.remove(waiter)) ofStore.delete(queue);
-    core.tasks.windDown.setAwaited(queue, ofStore.has(queue));
+    awaitedQueuesOf(core).set(queue, ofStore.has(queue));
   }
 }
 

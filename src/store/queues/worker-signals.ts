@@ -15,7 +15,7 @@ export interface WorkerSignals {
 
 /** Call `dispose` when the worker has ended. */
 export function workerSignals(
-  { tasks, clock }: Core,
+  { tasks, phase, clock }: Core,
   signal: AbortSignal | undefined,
   drainMs: number,
 ): WorkerSignals & { dispose(): void } {
@@ -30,8 +30,8 @@ export function workerSignals(
   const isDrainEnding = (): boolean =>
     quit.aborted && clock.monotonicMs() >= Math.min(halfwayMs, tasks.drainHalfwayMs);
   const listeners = [
-    whenFired([tasks.ending, tasks.interrupted], stopNow),
-    whenFired([tasks.draining], (reason) => quit.fire(reason)),
+    whenFired([phase.signal('interrupted')], stopNow),
+    whenFired([phase.signal('draining')], (reason) => quit.fire(reason)),
     whenFired([signal], (cause) => {
       const reason = aborted(cause);
       if (drainMs === 0) return stopNow(reason);

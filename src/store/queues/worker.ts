@@ -16,6 +16,7 @@ import type { Reply } from '../runtime/calls.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
+import { awaitedQueuesOf } from './awaited-queues.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { claimSlotsOf } from './claim-slots.ts';
 import type { LiveConcurrency } from './concurrency.ts';
@@ -84,7 +85,8 @@ export class Worker implements AttemptOwner {
     this.#concurrency = concurrency;
     this.abandonAfterMs = abandonAfterMs;
     this.#featureCheckAtMs = context.core.clock.monotonicMs() + featureCheckMs;
-    this.isDrainEnding = () => isDrainEnding() || context.core.tasks.windDown.pauses(context.queue);
+    this.isDrainEnding = () =>
+      isDrainEnding() || awaitedQueuesOf(context.core).pauses(context.queue);
     this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
@@ -102,7 +104,7 @@ export class Worker implements AttemptOwner {
 
   get #isPaused(): boolean {
     const { core, queue } = this.context;
-    return this.#concurrency.value === 0 || core.tasks.windDown.pauses(queue);
+    return this.#concurrency.value === 0 || awaitedQueuesOf(core).pauses(queue);
   }
 
   /** Resolves after the quit signal, once every attempt is reported. */
@@ -121,7 +123,7 @@ export class Worker implements AttemptOwner {
       if (this.#isPaused) this.#poll?.fire(undefined);
       this.#changed();
     };
-    const unlistenPause = core.tasks.windDown.onChange(onLimitChange);
+    const unlistenPause = awaitedQueuesOf(core).onChange(onLimitChange);
     const unlistenConcurrency = this.#concurrency.onChange(onLimitChange);
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),

@@ -11,6 +11,7 @@ import { CommandGuard } from './command-guard.ts';
 import { Executor } from './executor.ts';
 import { type Operation, PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { SessionKeeper } from './session.ts';
+import { ShutdownPhase } from './shutdown-phase.ts';
 import { TaskTracker } from './task-tracker.ts';
 import { StoreWork } from './work.ts';
 
@@ -41,6 +42,7 @@ export class Core {
   /** Separate, because a watch would get one change for each value that is slow to decode. */
   readonly keyListings: Lane;
   readonly executor: Executor;
+  readonly phase = new ShutdownPhase();
   readonly tasks: TaskTracker;
   readonly claimFlushes: ClaimFlushes;
   /**
@@ -86,9 +88,9 @@ export class Core {
     this.keyListings = new Lane(backend.clock);
     this.executor = executorOf(this);
     this.claimFlushes = new ClaimFlushes(this.client, this.executor.cluster);
-    this.tasks = new TaskTracker(this.client);
-    this.tasks.ending.subscribe(() => this.keyDeliveries.flush());
-    this.tasks.ending.subscribe(() => this.keyListings.flush());
+    this.tasks = new TaskTracker(this.client, this.phase);
+    this.phase.signal('ending').subscribe(() => this.keyDeliveries.flush());
+    this.phase.signal('ending').subscribe(() => this.keyListings.flush());
   }
 
   /** The name of this application instance, by which the others know it. */

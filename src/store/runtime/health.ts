@@ -50,15 +50,14 @@ export async function healthOf(core: Core, options: CallOptions): Promise<StoreH
   const hasQuorum = ok || finding.status === 'no-space';
   if (hasQuorum || core.executor.cluster.mode !== undefined) markCaughtUp(backend);
   const isWaiting = finding.status === 'no-quorum' && caughtUp.has(backend);
-  const isStopping = core.tasks.isStopping || core.tasks.draining.aborted;
+  const isStopping = core.phase.hasReached('unready');
   return { ok, ready: (hasQuorum || isWaiting) && !isStopping, ...finding };
 }
 
 async function check(core: Core, options: CallOptions): Promise<Finding> {
   try {
     checkOptions(options, callOptionNames, core.isStrict);
-    if (core.tasks.draining.aborted) throw core.tasks.draining.reason;
-    core.tasks.throwIfEnding();
+    core.phase.throwIfReached('draining');
     return await probe(core, options);
   } catch (error) {
     if (hasCode(error, 'closing')) return { ok: false, status: 'closed', message: messages.closed };

@@ -1,12 +1,12 @@
 /** Tracks the handlers that the store runs, so that `close()` can stop them and wait for them. */
 
-import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from '../backends/calls/deadline.ts';
 import { hasCode, ownCauseOf } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { abandoned } from './lock-scopes.ts';
-import { WindDown } from './wind-down.ts';
+import type { ShutdownPhase } from './shutdown-phase.ts';
 
 /** @throws QuorateError `invalid-config` */
 export function checkWork(work: unknown): void {
@@ -22,17 +22,9 @@ export function isClosingError(error: unknown): boolean {
 const voteCheckMs = 50;
 
 export class TaskTracker {
-  /** Fires when the store starts to close. Workers and schedules start nothing new after that. */
-  readonly draining = new CancelController();
-  /** Fires after the drain, and aborts all handlers. No handler starts after that. */
-  readonly ending = new CancelController();
-  /** Aborts the handlers that are running, before `ending`. The application can still take locks after it. */
-  readonly interrupted = new CancelController();
-  /** The application is shutting down, so it should get no traffic, although its workers may still run. */
-  isStopping = false;
   /** When half of the drain has passed, on the monotonic clock. */
   drainHalfwayMs = Number.POSITIVE_INFINITY;
-  readonly windDown = new WindDown();
+  readonly #phase: ShutdownPhase;
   readonly #client: RetryingClient;
   #running = 0;
   /** The running tasks that end by themselves once the store drains. */
@@ -40,12 +32,14 @@ export class TaskTracker {
   /** The running handlers of endless tasks. */
   #leading = 0;
   readonly #handlersEnded = new CancelController();
-  readonly #drained = new CancelController();
+  /** Set once a drain has begun. */
+  #drained: CancelController | undefined;
   readonly #handBacks = new Set<() => Promise<unknown>>();
   readonly #idle = new CancelController();
   #held: Set<() => void> | undefined;
 
-  constructor(client: RetryingClient) {
+  constructor(client: RetryingClient, phase: ShutdownPhase) {
+    this.#phase = phase;
     this.#client = client;
   }
 
@@ -62,7 +56,8 @@ export class TaskTracker {
       const subscription = this.#client.closed.subscribe(() => fail(storeClosed()));
       const done = (): void => {
         subscription.cancel();
-        if (isRunning && --this.#running === 0 && this.ending.aborted) this.#idle.fire(undefined);
+        if (isRunning && --this.#running === 0 && this.#phase.hasReached('ending'))
+          this.#idle.fire(undefined);
         if (isRunning && !isEndless) this.#finiteEnded();
         if (isRunning) onEnd?.();
         isRunning = false;
@@ -127,7 +122,7 @@ export class TaskTracker {
   }
 
   #finiteEnded(): void {
-    if (--this.#finite === 0 && this.draining.aborted) this.#drained.fire(undefined);
+    if (--this.#finite === 0) this.#drained?.fire(undefined);
     this.#checkHandlers();
   }
 
@@ -143,25 +138,15 @@ export class TaskTracker {
   }
 
   #checkHandlers(): void {
-    if (this.interrupted.aborted && this.#finite + this.#leading <= 0)
+    if (this.#phase.hasReached('interrupted') && this.#finite + this.#leading <= 0)
       this.#handlersEnded.fire(undefined);
   }
 
   /** Signals the running handlers, and resolves when they have ended or the store has closed. */
   interrupt(): Promise<unknown> {
-    this.interrupted.fire(new QuorateError('closing', 'the store is closing'));
+    this.#phase.advance('interrupted');
     this.#checkHandlers();
     return new Promise((resolve) => whenFired([this.#handlersEnded, this.#client.closed], resolve));
-  }
-
-  /** Resolves when the store ends its handlers, or the signal fires. */
-  untilEnding(signal: CancelSignal | undefined): Promise<unknown> {
-    return new Promise((resolve) => whenFired([this.ending, signal], resolve));
-  }
-
-  /** Call it right before a handler. @throws QuorateError `closing` */
-  throwIfEnding(): void {
-    if (this.ending.aborted) throw this.ending.reason;
   }
 
   /**
@@ -175,14 +160,16 @@ export class TaskTracker {
 
   /** Stops workers and schedules from starting more, and waits up to `drainMs` for running work. */
   async drain(drainMs: number): Promise<void> {
-    this.#noteDrain(drainMs);
-    this.draining.fire(new QuorateError('closing', 'the store is closing'));
+    // Requests have used the first half already.
+    this.#noteDrain(this.#phase.current === 'winding-down' ? 0 : drainMs);
+    this.#drained ??= new CancelController();
+    this.#phase.advance('draining');
     if (this.#finite > 0) await this.#client.rest(drainMs, this.#drained);
   }
 
   /** Ends a drain that is in progress within `drainMs`. */
   async shortenDrain(drainMs: number): Promise<void> {
-    if (!this.draining.aborted) return;
+    if (this.#drained === undefined) return;
     this.#noteDrain(drainMs);
     if (drainMs > 0) await this.#client.rest(drainMs, this.#drained);
     this.#drained.fire(undefined);
@@ -195,17 +182,22 @@ export class TaskTracker {
 
   /** Signals all handlers and waits up to `graceMs` for them. Resolves to whether all have stopped. */
   async stop(graceMs: number): Promise<boolean> {
-    this.ending.fire(new QuorateError('closing', 'the store is closing'));
+    this.#phase.advance('ending');
     if (this.#held !== undefined) void this.#releaseEarly();
     if (this.#running > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
     return this.#running === 0;
   }
 
   /** Like {@link TaskTracker.stop}, and then returns the work of the handlers that remain. */
-  async end(graceMs: number, handBackMs: number): Promise<void> {
-    this.ending.fire(new QuorateError('closing', 'the store is closing'));
+  async end(graceMs: number, handBackMs: number): Promise<boolean> {
+    this.#phase.advance('ending');
     if (this.#running > 0 && graceMs > 0) await this.stop(graceMs);
-    if (this.#handBacks.size === 0) return;
+    const haveStopped = this.#running === 0;
+    if (this.#handBacks.size > 0) await this.#handBack(handBackMs);
+    return haveStopped;
+  }
+
+  async #handBack(handBackMs: number): Promise<void> {
     const handedBack = new CancelController();
     const results = [...this.#handBacks].map((handBack) =>
       handBack().catch((err: unknown) => {

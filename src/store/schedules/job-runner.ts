@@ -147,7 +147,7 @@ export class JobRunner {
           await handBack();
           throw err;
         }
-        tasks.throwIfEnding();
+        this.#core.phase.throwIfReached('ending');
         // The field is named `due` because loggers use `time` for the timestamp.
         logger.warn({ err, job: name, due: time, attempt }, 'a run of a job has failed');
         return { ok: false, error: describeError(err).error };

@@ -60,10 +60,10 @@ export class Schedule {
     const times = new Timetable(cron, timeZone);
     this.#job = { name, times, work, missed, attempts, timeoutMs, pushIds };
     this.#register();
-    const unlisten = whenFired([signal, core.tasks.ending, core.tasks.interrupted], (reason) =>
+    const unlisten = whenFired([signal, core.phase.signal('interrupted')], (reason) =>
       this.#ending.abort(reason),
     );
-    const unlistenDrain = whenFired([core.tasks.draining, core.tasks.windDown.begun], () =>
+    const unlistenDrain = whenFired([core.phase.signal('winding-down')], () =>
       this.#stopIfDrained(),
     );
     const task = {
@@ -108,9 +108,8 @@ export class Schedule {
   }
 
   #stopIfDrained(): void {
-    const { draining, windDown } = this.#core.tasks;
-    const stopping = [draining, windDown.begun].find((each) => each.aborted);
-    if (stopping && !this.#isAttempting) this.#ending.abort(stopping.reason);
+    const stopping = this.#core.phase.signal('winding-down');
+    if (stopping.aborted && !this.#isAttempting) this.#ending.abort(stopping.reason);
   }
 
   #register(): void {

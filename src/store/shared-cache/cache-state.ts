@@ -62,7 +62,7 @@ export class CacheState {
     core.client
       .supervise(task, () => this.#open())
       .catch((err: unknown) => core.logger.debug({ err, name }, 'the next call opens the cache'));
-    core.tasks.ending.subscribe(() => {
+    core.phase.signal('ending').subscribe(() => {
       // Only the store's closing rejects it.
       if (this.#isOpen) void core.tasks.run(() => this.peers.handOver(), true);
     });

@@ -32,11 +32,10 @@ export class Roster {
 
   heard(message: Message): void {
     const { type, from } = message;
-    const { draining, ending } = this.#core.tasks;
     if (this.#others.size >= othersMax) this.#others.clear();
     if (type === 'roll-call' || type === 'bye') this.#others.delete(from);
     else if (type === 'here' || type === 'ask') this.#others.add(from);
-    if (type === 'roll-call' && !draining.aborted && !ending.aborted) this.announce(from);
+    if (type === 'roll-call' && !this.#core.phase.hasReached('draining')) this.announce(from);
     this.#onHeard?.(message);
   }
 

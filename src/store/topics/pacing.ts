@@ -52,8 +52,8 @@ export class TopicPacing {
   }
 }
 
-export const pacingOf = perStore(({ clock, tasks }) => {
+export const pacingOf = perStore(({ clock, phase }) => {
   const pacing = new TopicPacing(clock);
-  tasks.ending.subscribe(() => pacing.flush());
+  phase.signal('ending').subscribe(() => pacing.flush());
   return pacing;
 });

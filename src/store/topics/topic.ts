@@ -139,8 +139,10 @@ export class Topic<Value, Given = Value> {
 
   /** @internal Also delivers up to `history` retained messages from before the start. */
   subscribeWithHistory(history: number, options: SubscribeOptions): Subscription<Value> {
+    // Its flush at a shutdown must come before the subscription ends.
+    pacingOf(this.#core);
     const stop = new CancelController();
-    const unlisten = whenFired([options.signal, this.#core.tasks.ending], (reason) =>
+    const unlisten = whenFired([options.signal, this.#core.phase.signal('ending')], (reason) =>
       stop.fire(reason),
     );
     whenFired([stop], unlisten);
@@ -191,11 +193,11 @@ export class Topic<Value, Given = Value> {
     stop: CancelController,
     isPaced: boolean,
   ): AsyncGenerator<Message<Value>, void> {
-    const { tasks } = this.#core;
+    const { phase } = this.#core;
     const pacing = pacingOf(this.#core);
     // Closing the store still delivers what only waited for its turn.
     const isOver = (): boolean =>
-      stop.aborted && !(pacing.isFlushing && stop.reason === tasks.ending.reason);
+      stop.aborted && !(pacing.isFlushing && stop.reason === phase.signal('ending').reason);
     try {
       const read = this.#pageReader(await started, history, stop);
       const pages = new ReadAhead(read, pacing.held, stop);

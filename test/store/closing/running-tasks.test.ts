@@ -1,14 +1,20 @@
 /** How long a closing store waits for the handlers that it runs. */
+
 import { expect, it, vi } from 'vitest';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { ShutdownPhase } from '../../../src/store/runtime/shutdown-phase.ts';
 import { TaskTracker } from '../../../src/store/runtime/task-tracker.ts';
 import { failing, forever, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
 function setUp() {
   const cluster = new VirtualCluster('native');
-  const tasks = new TaskTracker(new RetryingClient(new MemoryBackend(cluster.memory, 1), 1_000));
+  const phase = new ShutdownPhase();
+  const tasks = new TaskTracker(
+    new RetryingClient(new MemoryBackend(cluster.memory, 1), 1_000),
+    phase,
+  );
   const start = (ms: number, isEndless = false) =>
     void tasks.run(() => cluster.sleep(ms), isEndless);
   const endMs = (waiting: Promise<unknown>) =>
@@ -16,7 +22,7 @@ function setUp() {
       1_000,
       waiting.then(() => cluster.clock.monotonicMs()),
     );
-  return { cluster, tasks, start, endMs };
+  return { cluster, phase, tasks, start, endMs };
 }
 
 it.each([
@@ -32,7 +38,7 @@ it.each([
     t.start(50, true);
     t.start(300, true);
     expect(await t.endMs(t.tasks[method](1_000))).toBe(ms);
-    await rejects(Promise.reject(t.tasks[signal].reason), 'closing', 'the store is closing');
+    await rejects(Promise.reject(t.phase.signal(signal).reason), 'closing', 'the store is closing');
   },
 );
 
@@ -82,4 +88,15 @@ it('only unfinished work is returned after the grace period, with a warning if t
       fields: { err: { code: 'no-space' } },
     },
   ]);
+});
+
+it('a phase fires those that it skips, in order, and never moves back', () => {
+  const { phase } = setUp();
+  const seen: string[] = [];
+  for (const name of ['ending', 'interrupted', 'draining', 'unready'] as const)
+    phase.signal(name).subscribe(() => seen.push(`${name} in ${phase.current}`));
+  phase.advance('interrupted');
+  phase.advance('draining');
+  expect(seen).toEqual(['unready', 'draining', 'interrupted'].map((n) => `${n} in interrupted`));
+  expect([phase.current, phase.hasReached('ending')]).toEqual(['interrupted', false]);
 });
