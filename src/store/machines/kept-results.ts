@@ -1,8 +1,18 @@
 /**
  * The outcomes that a copy keeps for idempotency keys, and the records of the calls that produced them.
  *
- * A record is in another key, because release 0.7 rejects an outcome with further bytes. That release
- * writes no records, so one counts only if it has the revision of its outcome.
+ * A call's record (the digests of its input, and the jobs that hold its key) is stored apart from its
+ * outcome. Suppose that one commit, at revision 7, runs `pay` for a request and for a job:
+ *
+ * | Key | Value |
+ * |---|---|
+ * | `result/pay/a` | the request's outcome |
+ * | `result/pay/b` | the job's outcome |
+ * | `call/result/pay/b` | the *own* record of `b`, which names the job |
+ * | `call/ID` or `control/commit/ID` | the *shared* record, for the commit's outcomes that have no own one |
+ *
+ * An outcome finds its shared record by the revision, so that record stays until the last key of revision
+ * 7 is gone. An own record counts only if it has the outcome's revision: release 0.7 stored outcomes alone.
  */
 import { latin1Bytes } from '../../base/latin1.ts';
 import { thawValue } from '../../machine/frozen-value.ts';
@@ -36,8 +46,8 @@ export class KeptResults {
   heapBytes = 0;
   /** Outcomes and records, by key. */
   readonly #stored = new Map<ByteString, Stored>();
-  /** By revision: the record that a commit's outcomes share. It stays while any of its keys does. */
-  readonly #shared = new Map<number, { keys: number; record?: Stored }>();
+  /** By revision: how many of a commit's keys remain, and its shared record. */
+  readonly #commits = new Map<number, { keys: number; record?: Stored }>();
   /** The keys of the outcomes that each job holds. */
   readonly #held = new Map<string, Set<ByteString>>();
 
@@ -48,7 +58,7 @@ export class KeptResults {
     const { revision } = stored!;
     const own = this.#stored.get(folders.call + key);
     const [digests, holders] = recordOf(
-      own?.revision === revision ? own : this.#shared.get(revision)?.record,
+      own?.revision === revision ? own : this.#commits.get(revision)?.record,
     );
     return { outcome, digests, holders, revision };
   }
@@ -64,16 +74,22 @@ export class KeptResults {
     if (stored === undefined) this.#stored.delete(key);
     else this.#stored.set(key, stored);
     if (key.startsWith(ownRecords))
-      return this.#index(key.slice(folders.call.length), before, stored);
-    if (before !== undefined && --this.#shared.get(before.revision)!.keys === 0)
-      this.#shared.delete(before.revision);
-    if (stored === undefined) return;
-    const shared = this.#shared.getOrInsertComputed(stored.revision, () => ({ keys: 0 }));
-    shared.keys++;
-    if (!key.startsWith(folders.result)) shared.record = stored;
+      return this.#indexHolders(key.slice(folders.call.length), before, stored);
+    if (before !== undefined) this.#leaveCommit(before);
+    if (stored !== undefined) this.#joinCommit(stored, !key.startsWith(folders.result));
   }
 
-  #index(key: ByteString, before: Stored | undefined, after: Stored | undefined): void {
+  #joinCommit(stored: Stored, isRecord: boolean): void {
+    const commit = this.#commits.getOrInsertComputed(stored.revision, () => ({ keys: 0 }));
+    commit.keys++;
+    if (isRecord) commit.record = stored;
+  }
+
+  #leaveCommit({ revision }: Stored): void {
+    if (--this.#commits.get(revision)!.keys === 0) this.#commits.delete(revision);
+  }
+
+  #indexHolders(key: ByteString, before: Stored | undefined, after: Stored | undefined): void {
     for (const work of holdersIn(before)) {
       const keys = this.#held.get(work);
       if (keys?.delete(key) && keys.size === 0) this.#held.delete(work);

@@ -1,7 +1,8 @@
 /**
- * Sends one process's writes to a shared cache in call order, and bounds them. Whatever keeps a write from
- * withdrawing the old value is made up for by clearing the cache.
+ * Sends one process's writes to a shared cache in call order (`write-order.ts`), and bounds them. If a write
+ * may have left the old value in place, the cache is cleared instead, as often as it takes.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import { Deadline, type Limits } from '../backends/calls/deadline.ts';
@@ -9,18 +10,15 @@ import { hasCode, withOutcome } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Counters } from './counters.ts';
 import type { Layout } from './layout.ts';
+import { WriteOrder } from './write-order.ts';
 
 /** In counters that they write or read. */
 export const pendingWritesMax = 10_000;
 /** Each clear in a full store takes from the margin that lets queues finish their work. */
 const fullPauseMs = 100;
-/** Groups of overlapping writes leave this far apart. Each costs a flush of the log, which other calls wait for. */
-const lingerMs = 8;
 const lastingFailures = ['access-denied', 'native-store-required', 'closing'] as const;
 const isLasting = (error: unknown): boolean => lastingFailures.some((code) => hasCode(error, code));
 const ignore = (): void => {};
-const both = (earlier: Promise<void>, later: Promise<unknown>): Promise<void> =>
-  Promise.allSettled([earlier, later]).then(ignore);
 
 interface Write {
   readonly weight: number;
@@ -40,23 +38,17 @@ export interface WritesInit {
 export class Writes {
   readonly #init: WritesInit;
   #pending = 0;
-  /** Writes that have been sent. Without any, a burst leaves at once. */
-  #inFlight = 0;
-  /** Resolves when the latest write has been sent. */
-  #turn = Promise.resolve();
-  /** When the latest group of overlapping writes leaves, on the monotonic clock. */
-  #groupAtMs = Number.NEGATIVE_INFINITY;
-  /** The reads of the sets so far. An invalidation waits for them, or such a set would survive it. */
-  #reading = Promise.resolve();
-  /** The invalidations so far. A set waits for them, or it would be invalid from the start. */
-  #invalidating = Promise.resolve();
+  readonly #order: WriteOrder;
+  /** The clear that callers can still join. */
   #unsentClear: Promise<unknown> | undefined;
+  /** Resolves when the previous clear has ended, and a full store has had its pause. */
   #mayClearAgain = Promise.resolve();
   /** Failed writes that no clear has made up for. */
   #failures = 0;
 
   constructor(init: WritesInit) {
     this.#init = init;
+    this.#order = new WriteOrder(init.core);
   }
 
   /**
@@ -73,7 +65,7 @@ export class Writes {
     let known: number | undefined;
     const prepare = async (): Promise<void> => {
       known = await stamp;
-      await this.#invalidating;
+      await this.#order.invalidations;
     };
     const send = async (): Promise<void> => {
       if (known === undefined) return;
@@ -81,7 +73,7 @@ export class Writes {
       const counter = layout.ofKey(key, count);
       const written = counters.write(counter, known);
       const read = counters.versionsOf(tags, count);
-      this.#reading = both(this.#reading, read);
+      this.#order.noteTagRead(read);
       const [isWritten, versions] = await Promise.all([written, read]);
       if (versions === undefined) await this.#clearSoon();
       else if (isWritten) onStored(`${era} ${versions}`);
@@ -110,12 +102,11 @@ export class Writes {
   }
 
   #invalidation(weight: number, write: () => Promise<unknown>): Write {
-    return { weight, prepare: () => this.#reading, send: () => this.#beforeLaterSets(write()) };
-  }
-
-  #beforeLaterSets(invalidation: Promise<unknown>): Promise<unknown> {
-    this.#invalidating = both(this.#invalidating, invalidation);
-    return invalidation;
+    return {
+      weight,
+      prepare: () => this.#order.tagReads,
+      send: () => this.#order.noteInvalidation(write()),
+    };
   }
 
   async #enqueue(write: Write, { signal, timeoutMs }: Limits): Promise<void> {
@@ -134,38 +125,20 @@ export class Writes {
   }
 
   async #run({ weight, prepare, send }: Write): Promise<void> {
-    if (this.#inFlight > 0) this.#linger();
+    const { open, counters } = this.#init;
+    const prepareAll = () =>
+      open()
+        .then(() => counters.create())
+        .then(prepare);
     this.#pending += weight;
-    const sent = this.#turn
-      .then(this.#init.open)
-      .then(() => this.#init.counters.create())
-      .then(prepare)
-      .then(() => ({ outcome: this.#send(send) }));
-    this.#turn = sent.then(ignore, ignore);
     try {
-      await (await sent).outcome;
+      await this.#order.inTurn(prepareAll, send);
     } catch (error) {
       if (!isLasting(error)) this.#clearLater();
       throw error;
     } finally {
       this.#pending -= weight;
     }
-  }
-
-  #send(send: Write['send']): Promise<unknown> {
-    this.#inFlight++;
-    return send().finally(() => this.#inFlight--);
-  }
-
-  /** Makes this write and those that follow it wait for the next group. */
-  #linger(): void {
-    const { clock, client } = this.#init.core;
-    const nowMs = clock.monotonicMs();
-    if (nowMs < this.#groupAtMs || client.backend.hasManualClock) return;
-    const leftMs = Math.max(0, this.#groupAtMs + lingerMs - nowMs);
-    const due = leftMs === 0 ? endOfTurn(clock) : client.rest(leftMs);
-    this.#groupAtMs = nowMs + leftMs;
-    this.#turn = both(this.#turn, due);
   }
 
   /** Rejects in a later turn, so that a caller that retries at once cannot starve the event loop. */
@@ -193,7 +166,7 @@ export class Writes {
     const { core, name, counters } = this.#init;
     const cleared = this.#mayClearAgain.then(async () => {
       this.#unsentClear = undefined;
-      await this.#reading;
+      await this.#order.tagReads;
       const covered = this.#failures;
       const outcome = await counters.rewriteHead();
       this.#failures -= covered;
@@ -208,7 +181,7 @@ export class Writes {
       if (!core.client.backend.hasManualClock) await core.client.rest(fullPauseMs);
     };
     this.#mayClearAgain = cleared.then(makeSpace, ignore);
-    this.#unsentClear = this.#beforeLaterSets(cleared);
+    this.#unsentClear = this.#order.noteInvalidation(cleared);
     return cleared;
   }
 }
