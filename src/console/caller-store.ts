@@ -50,6 +50,7 @@ export async function asCaller(
 class CallerBackend extends Backend {
   readonly watch = outOfScope;
   readonly members = outOfScope;
+  readonly flush = outOfScope;
   readonly #context: Caller;
 
   constructor(context: Caller) {

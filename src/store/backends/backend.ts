@@ -271,11 +271,10 @@ export abstract class Backend {
 
   /**
    * Resolves once every acknowledged write is in the bucket; to false if there is no bucket.
-   * @param _canWait whether it may wait half a second, to share an upload
+   * It has no default, because a backend that forgot to relay it would confirm writes that are in no bucket.
+   * @param canWait whether it may wait half a second, to share an upload
    */
-  async flush(_limits: AttemptLimits, _canWait: boolean): Promise<boolean> {
-    return false;
-  }
+  abstract flush(limits: AttemptLimits, canWait: boolean): Promise<boolean>;
 
   /** Says that the store is closing, so that its member can give its vote away during the drain. */
   retire(_isRetiring: boolean): void {}

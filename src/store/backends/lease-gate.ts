@@ -14,9 +14,18 @@ import {
 import { aborted } from './calls/deadline.ts';
 import { ownPrefix } from './key-layout.ts';
 
-const calls = ['storeRequest', 'range', 'txn', 'put', 'deleteRange'] as const;
-const sessionCalls = ['leaseGrant', 'leaseKeepAlive'] as const;
 const warnEveryMs = 10_000;
+
+/** The methods that need the lease. `lease-gate.test.ts` lists the others, so a new one must join either list. */
+export const gatedMethods = {
+  range: 'read',
+  storeRequest: 'write',
+  txn: 'write',
+  put: 'write',
+  deleteRange: 'write',
+  leaseGrant: 'session',
+  leaseKeepAlive: 'session',
+} as const satisfies Partial<Record<keyof Kv, string>>;
 
 /** Checks each call of `kv` before it starts, and again before it responds. See cluster/lease/lease.ts. */
 export function gateCalls(
@@ -28,24 +37,23 @@ export function gateCalls(
     const obstacle = manager.obstacle(sessionTtlMs);
     if (obstacle !== undefined) throw new QuorateError('no-leader', obstacle, { maybeApplied });
   };
-  const gate = <Result>(
-    name: (typeof calls | typeof sessionCalls)[number],
-    ttlMsOf: (value: Result) => number | undefined,
-  ): void => {
-    const call = kv[name] as (input: unknown, options: unknown) => Promise<Result>;
-    const gated = async (input: Result, options: unknown): Promise<Result> => {
+  announceFlushes(kv, manager, recoversAutomatically);
+  for (const [name, kind] of Object.entries(gatedMethods)) {
+    const call = kv[name as keyof Kv] as (input: unknown, options: unknown) => Promise<unknown>;
+    const ttlMsOf = kind === 'session' ? sessionTtlMsOf : () => undefined;
+    const gated = async (input: unknown, options: unknown): Promise<unknown> => {
       check(false, ttlMsOf(input));
       const result = await call(input, options);
-      check(name !== 'range', ttlMsOf(result));
+      check(kind !== 'read', ttlMsOf(result));
       return result;
     };
     Object.assign(kv, { [name]: gated });
-  };
-  announceFlushes(kv, manager, recoversAutomatically);
-  for (const name of calls) gate(name, () => undefined);
-  // A renewal's request is only the id, so its TTL is known from the response.
-  for (const name of sessionCalls)
-    gate<LeaseGranted>(name, ({ ttlSeconds = 0 }) => Math.max(0, ttlSeconds) * 1000);
+  }
+}
+
+/** A renewal's request is only the id, so its TTL is known from the response. */
+function sessionTtlMsOf(message: unknown): number {
+  return Math.max(0, (message as Partial<LeaseGranted>).ttlSeconds ?? 0) * 1000;
 }
 
 /** Adds to the store's status what runtime/claim-flushes.ts and workflows/push-backups.ts ask for. */

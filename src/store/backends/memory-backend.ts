@@ -132,6 +132,11 @@ export class MemoryBackend extends Backend {
     yield* memoryBackup(this.#memory, await this.#createSha256());
   }
 
+  /** There is no bucket. */
+  async flush(): Promise<boolean> {
+    return false;
+  }
+
   override async close(): Promise<void> {
     this.#closed = true;
   }

@@ -19,6 +19,7 @@ export function relayBackend(
     call: BackendCall = (name, input) => send(() => backend.call(name, input));
     members = () => send(() => backend.members());
     watch = (range: WatchedRange, receiver: WatchReceiver) => backend.watch(range, receiver);
+    flush = () => backend.flush();
     override close = () => backend.close();
   }
   return Object.assign(new Relay(backend), overrides);

@@ -82,6 +82,11 @@ export class EtcdBackend extends Backend {
     return etcdSnapshot(this.#connections, this.clock);
   }
 
+  /** There is no bucket. */
+  async flush(): Promise<boolean> {
+    return false;
+  }
+
   override async close(): Promise<void> {
     this.#connections.close();
   }
