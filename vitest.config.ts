@@ -29,7 +29,7 @@ const computing = [
   'src/{base,engine,http2,kv,lab,mvcc,primitives,raft,recording,sim,swim}/**/*.test.ts',
   'src/machine/{json-text,key-tree.ci,value-codec}.test.ts',
   'src/{etcd/convert,server/settings}/**/*.test.ts',
-  'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
+  'test/{engine,member/world,mvcc,raft,sim}/**/*.test.ts',
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.ci.test.ts',
   'src/{cluster,member/archive}/**/*.test.ts',
@@ -48,14 +48,14 @@ const computing = [
  */
 const serving = [
   'src/{cli,client,console,gossip,machine,member,platform,server,storage,store}/**/!(standard-error).test.ts',
-  'test/{backup,client,console,discovery,etcd,store,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
+  'test/{backup,client,console,etcd,store,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
 ];
 /**
  * Longer tests that open stores, members and servers or start programs, and leave their own process
  * as they found it.
  */
 const programs = [
-  'test/{backup,cli,client,compat,corruption,discovery,docs,kv,member,real-disk}/*.ci.test.ts',
+  'test/{backup,cli,client,compat,corruption,docs,kv,member,real-disk}/*.ci.test.ts',
   'test/{console,etcd,gossip}/!(lab|many-watches|serf-command).ci.test.ts',
   'test/store/{adapters,backends,operations,simulation,workflows}/*.ci.test.ts',
   'test/store/{queues,rate-limits,schedules,state-machine,topics}/*.ci.test.ts',

@@ -6,7 +6,7 @@ export const programs = {
   timeline: 'src/cli/timeline.ts',
   quorate: 'src/cli/main.ts',
   kvRest: 'systems/kv-rest/main.ts',
-  raftSuite: 'test/raft-suite/run.ts',
+  raftSuite: 'test/raft/suite/run.ts',
   counters: 'systems/counters/main.ts',
   raftKv: 'systems/raft-kv/main.ts',
   haWorker: 'systems/ha-worker/main.ts',

@@ -1,4 +1,4 @@
-/** `npm run raft-suite -- DIR`: runs every Raft script below DIR (see test/raft-suite/). */
+/** `npm run raft-suite -- DIR`: runs every Raft script below DIR (see test/raft/suite/). */
 import { spawnSync } from 'node:child_process';
 import { builtPath, programs } from './programs.mjs';
 import { setUpOrExit } from './set-up.mjs';

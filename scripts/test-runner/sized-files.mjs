@@ -21,7 +21,7 @@ export const sizedFiles = [
   'test/package/nestjs.ci.test.ts',
   'test/package/newest.release.test.ts',
   'test/package/platforms.release.test.ts',
-  'test/raft-properties/raft-properties.ci.test.ts',
+  'test/raft/properties/raft-properties.ci.test.ts',
   'test/real-disk/failing-calls.ci.test.ts',
   'test/real-disk/full-volume.ci.test.ts',
   'test/real-disk/large-deletion.ci.test.ts',

@@ -56,7 +56,7 @@ export function suites(options) {
     ...(options.format ? [{ name: 'format', run: runFormatCheck }] : []),
     { name: 'types', run: runTypeCheck },
     // Check for the source folder, not the built program: a missing build must fail the suite.
-    ...(existsSync(join(root, 'test', 'raft-suite'))
+    ...(existsSync(join(root, 'test', 'raft', 'suite'))
       ? [{ name: 'raft-suite', run: runRaftSuite }]
       : []),
   ];

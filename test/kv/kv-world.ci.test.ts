@@ -4,8 +4,8 @@
  * expire early, and that no acknowledged write is lost.
  */
 import { describe, expect, it } from 'vitest';
-import { Faults } from '../member-world/faults.ts';
-import { seedsOr } from '../member-world/run.ts';
+import { Faults } from '../member/world/faults.ts';
+import { seedsOr } from '../member/world/run.ts';
 import { KvWorld } from './kv-world.ts';
 
 async function runSeed(seed: number): Promise<KvWorld> {

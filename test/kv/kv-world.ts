@@ -12,7 +12,7 @@ import { openMemberOn } from '../../src/member/open-member.ts';
 import type { Tuning } from '../../src/member/startup-options.ts';
 import type { TxnRequest } from '../../src/mvcc/request.ts';
 import type { Ports } from '../../src/ports/ports.ts';
-import { SimulatedCluster } from '../member-world/simulated-cluster.ts';
+import { SimulatedCluster } from '../member/world/simulated-cluster.ts';
 import { Truth } from './ground-truth.ts';
 import { bytes, del, put, range, txn } from './kv-cluster.ts';
 import { WatchChecker } from './watch-checker.ts';

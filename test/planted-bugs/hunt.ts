@@ -23,9 +23,9 @@ const { registerRun } = await import('../../src/sim/registers/register-run.ts');
 const { drawPlan, quickHardware } = await import('../../src/sim/run/plan.ts');
 const { run } = await import('../../src/sim/run/run.ts');
 
-const { ledgerSubject, Told } = await import('../member-world/ledger.ts');
-const { runLostCopy, runTurnedBit } = await import('../member-world/repairs.ts');
-const { runBrokenLinks, runCacheMiss } = await import('../member-world/failover.ts');
+const { ledgerSubject, Told } = await import('../member/world/ledger.ts');
+const { runLostCopy, runTurnedBit } = await import('../member/world/repairs.ts');
+const { runBrokenLinks, runCacheMiss } = await import('../member/world/failover.ts');
 const { storedSubject } = await import('./stored.ts');
 
 const { firstSeed = 1, seedsMax, faults, wishes, subject } = bug;

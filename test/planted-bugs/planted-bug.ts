@@ -3,8 +3,8 @@ import type { FaultKind, PlanOptions } from '../../src/sim/run/plan.ts';
 
 /**
  * The workload: registers, commands in sessions, or a machine with on-disk state. There are also
- * hand-written scenarios. In `member-world/repairs.ts`, a member loses entries that only it and a
- * dead leader have, or has a bit flipped in its log. In `member-world/failover.ts`, a healthy
+ * hand-written scenarios. In `member/world/repairs.ts`, a member loses entries that only it and a
+ * dead leader have, or has a bit flipped in its log. In `member/world/failover.ts`, a healthy
  * leader loses connections or has no entry cache.
  */
 export type SubjectName =

@@ -20,7 +20,7 @@ export interface Project {
   /** Text of every file by its path from the root, with `/` between folders. */
   readonly files: ReadonlyMap<string, string>;
   readonly manifest: Manifest;
-  /** Programs that are started by path, such as `test/raft-suite/run.ts`. */
+  /** Programs that are started by path, such as `test/raft/suite/run.ts`. */
   readonly programs: readonly string[];
 }
 

@@ -11,7 +11,7 @@ import type { Archive } from '../../../src/member/archive/archive.ts';
 import { readArchive, writeSnapshot } from '../../../src/member/archive/read-archive.ts';
 import { type BackupSource, inspectBackup } from '../../../src/member/backup/backup-source.ts';
 import { restoreMemberOn } from '../../../src/member/backup/restored-directory.ts';
-import { Ledger } from '../../member-world/ledger.ts';
+import { Ledger } from '../../member/world/ledger.ts';
 import { type ArchiveWorld, never, test } from '../rigs/archive-world.ts';
 
 async function bytesOf(source: BackupSource): Promise<Uint8Array> {

@@ -12,7 +12,7 @@ import { deleteArchive, readArchive } from '../../../src/member/archive/read-arc
 import { SnapshotLog } from '../../../src/member/archive/restore-plan.ts';
 import { deleteExpired } from '../../../src/member/archive/retention.ts';
 import { createSegment, emptyHead, successor } from '../../../src/member/archive/segment.ts';
-import { Ledger } from '../../member-world/ledger.ts';
+import { Ledger } from '../../member/world/ledger.ts';
 import { type ArchiveWorld, never, test, utf8 } from '../rigs/archive-world.ts';
 import { ClusterWorld } from '../rigs/cluster-world.ts';
 

@@ -8,8 +8,8 @@ import { Objects } from '../../../src/member/archive/objects.ts';
 import { readArchive } from '../../../src/member/archive/read-archive.ts';
 import { deleteExpired } from '../../../src/member/archive/retention.ts';
 import { newestSnapshot } from '../../../src/member/archive/snapshot-search.ts';
-import { Ledger } from '../../member-world/ledger.ts';
-import { seedsOr } from '../../member-world/run.ts';
+import { Ledger } from '../../member/world/ledger.ts';
+import { seedsOr } from '../../member/world/run.ts';
 import { ArchiveWorld, type Fault, never, test, utf8 } from '../rigs/archive-world.ts';
 
 const keeping = (retentionMs: number) => ({ retentionMs, isIntact: async () => true });

@@ -16,7 +16,7 @@ import { directoryBackup } from '../../../src/member/backup/directory-backup.ts'
 import type { Bucket } from '../../../src/ports/bucket.ts';
 import { openBackend } from '../../../src/store/backends/embedded/open-backend.ts';
 import { storeOn } from '../../../src/store/store-on.ts';
-import { Ledger } from '../../member-world/ledger.ts';
+import { Ledger } from '../../member/world/ledger.ts';
 import { type ArchiveWorld, type Host, never, test, utf8 } from '../rigs/archive-world.ts';
 
 async function openStore(world: ArchiveWorld, host: Host) {

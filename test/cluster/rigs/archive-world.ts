@@ -15,7 +15,7 @@ import type { Bucket } from '../../../src/ports/bucket.ts';
 import { type LogFacts, type Logger, silentLogger } from '../../../src/ports/logger.ts';
 import type { Ports } from '../../../src/ports/ports.ts';
 import { World } from '../../../src/sim/world.ts';
-import { Ledger } from '../../member-world/ledger.ts';
+import { Ledger } from '../../member/world/ledger.ts';
 import { MemoryBucket } from './memory-bucket.ts';
 
 /** `late` fails now and takes effect later. `hang` never responds, and ignores the signal. */

@@ -1,7 +1,7 @@
 /** A service's shared state under crashes, pauses longer than a lease, clock skew and partitions. */
 import { describe, expect, it } from 'vitest';
-import { Faults } from '../../member-world/faults.ts';
-import { seedsOr } from '../../member-world/run.ts';
+import { Faults } from '../../member/world/faults.ts';
+import { seedsOr } from '../../member/world/run.ts';
 import { sized } from '../../soak/sized.ts';
 import { EmbeddedWorld } from '../support/simulation/embedded-world.ts';
 

@@ -1,6 +1,6 @@
 /** How the store handles a faulty network, lost responses and crashed instances. */
 import { expect, it } from 'vitest';
-import { seedsOr } from '../../member-world/run.ts';
+import { seedsOr } from '../../member/world/run.ts';
 import { MemoryWorld } from '../support/simulation/memory-world.ts';
 
 it.each(seedsOr([1], [2, 3, 4, 5, 6, 7, 8]))(

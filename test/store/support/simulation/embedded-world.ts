@@ -10,7 +10,7 @@ import type { Tuning } from '../../../../src/member/startup-options.ts';
 import type { Ports } from '../../../../src/ports/ports.ts';
 import { connectMembersOn } from '../../../../src/store/connect.ts';
 import type { Store } from '../../../../src/store.ts';
-import { SimulatedCluster } from '../../../member-world/simulated-cluster.ts';
+import { SimulatedCluster } from '../../../member/world/simulated-cluster.ts';
 import { openStoreOn } from '../open-store-on.ts';
 import { Invariants } from './invariants.ts';
 import { type Incarnation, type WorkloadHost, workloads } from './workloads.ts';
