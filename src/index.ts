@@ -201,7 +201,7 @@ function watchingExpiry(ports: TlsPorts, member: Member): Member {
  * Recovers from a permanent loss of quorum by making a stopped member the only member of its
  * cluster. Use it as a last resort: acknowledged writes that this member lacks are lost, and its
  * uncommitted entries are applied. All other members are removed; one that returns is rejected with
- * `removed-member` and stops.
+ * `removed-member` and stops. Fencing tokens continue above those of the lost writes.
  *
  * @returns a summary of the recovered state
  * @throws QuorateError `directory-locked`, `not-a-member`, `log-damaged` and `vote-damaged` (unless
@@ -223,7 +223,8 @@ export async function recoverLostMajority(options: {
   options = readOptions(options, { dataDir: true, repair: true });
   const { dataDir, repair = false } = options;
   const logger = nodePorts({ dataDir }).logger;
-  const report = await recoverLostMajorityOn(nodePorts({ dataDir }), { repair });
+  const { bumpRevision } = await import('./kv/revision-bump.ts');
+  const report = await recoverLostMajorityOn(nodePorts({ dataDir }), { repair }, bumpRevision);
   logger.warn({ ...report, dataDir }, 'recovered from quorum loss: this is now the only member');
   return report;
 }
@@ -257,7 +258,8 @@ export function backupFile(path: string): BackupFile {
  * Creates a data directory from a backup, for an initial member of a new cluster. With several
  * members, restore the same backup with the same `peers` on each, then open them as usual. Groups
  * keep their state, sessions and indexes. The cluster gets a new id, so members of the old one are
- * rejected with `wrong-cluster`.
+ * rejected with `wrong-cluster`. Fencing tokens continue above those issued since the backup, and a
+ * store's history is dropped.
  *
  * @param options.dataDir the directory to create, readable only by its owner; it must not exist
  * @throws QuorateError `file-exists`, `backup-damaged`, `format-too-new`, `unknown-group`,
@@ -280,7 +282,7 @@ export async function restoreMember(
   // Loaded on demand: nothing else in this entry point needs the key-value model.
   const { bumpRevision } = await import('./kv/revision-bump.ts');
   return makeDirectoryAtomically(options.dataDir, (dataDir) =>
-    restoreMemberOn(nodePorts({ dataDir }), options, bumpRevision),
+    restoreMemberOn(nodePorts({ dataDir }), options, { bumper: bumpRevision }),
   );
 }
 

@@ -10,15 +10,13 @@ export const restoreUsage = `quorate restore FILE --data DIR --name NAME   resto
   --peer NAME=HOST:PORT  an initial member, including this one; each restores the same file
   --group NAME[=NEW]     only this group, optionally renamed; may be repeated
   --token TEXT           distinguishes clusters that restore the same file with the same names
-  --bump-revision N      add N to the store's revision, so that the fencing tokens of locks keep growing
-  --mark-compacted       drop the store's history, so that watches of the old cluster get a compacted error
-  --bump-term N          add N to each group's term, the fencing token of group.lead()
+  --bump-revision N      add N to a store's fencing tokens; several peers need the same N, which the command suggests
   --json                 print the result as JSON
 
   The file is verified before anything is written. The restored cluster has a new id and rejects
-  members of the old one. Then start each member as usual, with the same name and directory.
+  members of the old one, and its fencing tokens are higher. Then start each member as usual, with the same name and directory.
 
-  Examples: quorate restore app.backup --data /var/lib/app/a --name a --bump-revision 1000000000 --mark-compacted
+  Examples: quorate restore app.backup --data /var/lib/app/a --name a
             quorate restore app.backup --data ./b --name b --peer a=10.0.0.1:7001 --peer b=10.0.0.2:7001
 
 ${restoreBucketUsage}`;
@@ -61,7 +59,6 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     from: backupFile(file),
     dataDir: data,
     bumpRevision: flags['bump-revision'] ?? 0,
-    markCompacted: flags['mark-compacted'],
     bumpTerm: flags['bump-term'] ?? 0,
     name,
     ...(peers.length === 0 ? {} : { peers }),
@@ -69,11 +66,6 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     ...(token === undefined ? {} : { clusterToken: token }),
   });
   console.log(flags.json ? JSON.stringify(report) : describe(report, data, name));
-  if (!flags.json && flags['bump-revision'] === undefined && flags['bump-term'] === undefined) {
-    console.log(
-      'Fencing tokens issued since the backup will be issued again: see --bump-revision and --bump-term.',
-    );
-  }
   return 0;
 }
 

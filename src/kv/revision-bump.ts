@@ -5,13 +5,16 @@
  */
 import { ByteReader } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
 import { joinBytes } from '../base/join-bytes.ts';
+import type { BackupGroupHead } from '../engine/backup/backup-format.ts';
 import { entryFields, pairFields } from '../engine/backup/contents.ts';
 import { unwrap } from '../engine/group/envelope.ts';
 import { readFeatures } from '../engine/group/feature-names.ts';
 import { GroupState } from '../engine/group/state.ts';
 import type { BackupChunk } from '../member/backup/backup-iterator.ts';
-import type { RevisionBump } from '../member/backup/restore-bumps.ts';
+import type { RevisionBump } from '../member/backup/raised-store.ts';
+import { raised } from '../member/backup/restore-bumps.ts';
 import { Metadata } from '../mvcc/metadata.ts';
 import { settled } from '../ports/settled.ts';
 import { StateRestore, streamState } from '../storage/state-stream.ts';
@@ -19,12 +22,15 @@ import { KvMachine } from './machine.ts';
 
 /** Yields the group's state after the bump, as the parts of a snapshot. */
 export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<BackupChunk> {
-  const { scratch, by, markCompacted } = bump;
-  const state = await loadState(bump);
-  if (bump.group.source === 'directory') await replayLog(bump, state);
+  const { scratch, group } = bump;
+  const state = await loadState(bump).catch((error: unknown) => {
+    // The backup's checksums are right, so the snapshot is another machine's.
+    throw !isKnownStore(group) && hasCode(error, 'snapshot-damaged') ? noStore(group) : error;
+  });
+  if (group.source === 'directory') await replayLog(bump, state);
   const metadata = new Metadata(scratch);
-  metadata.revision += by;
-  if (markCompacted) metadata.compactRevision = metadata.revision;
+  metadata.revision = raised(metadata.revision, bump.raise);
+  metadata.compactRevision = metadata.revision;
   metadata.save();
   scratch.commit();
   for (const bytes of { [Symbol.iterator]: () => state.encode() }) yield { kind: 'engine', bytes };
@@ -72,10 +78,15 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
   entries.finish();
   // A stopped member's backup may not name its machine, so recognize a key-value group by its
   // member table, which is never empty.
-  if ((group.machine?.kind ?? group.store) !== 'kv' && machine.cluster.rows.length === 0) {
-    const text = `group ${group.name} is not a key-value store: restore it without --bump-revision`;
-    throw new QuorateError('wrong-machine', text);
-  }
+  if (!isKnownStore(group) && machine.cluster.rows.length === 0) throw noStore(group);
   machine.store.records.save();
   machine.model.save();
+}
+
+function isKnownStore({ machine, store }: BackupGroupHead): boolean {
+  return (machine?.kind ?? store) === 'kv';
+}
+
+function noStore({ name }: BackupGroupHead): QuorateError {
+  return new QuorateError('wrong-machine', `group ${name} is not a key-value store`);
 }

@@ -446,11 +446,12 @@ export class Member implements TypedGroupHost {
     checkGroupName(name);
     checkMachine(machine);
     const { bumpTerm } = options;
-    const { disk, crypto } = this.#ports;
+    const { disk, crypto, clock } = this.#ports;
     const host: RestoreHost = {
       engine: this.engine,
       disk,
       crypto,
+      clock,
       propose: (command) => this.proposeSystem(command, requestOptionsOf(options)),
     };
     await placeGroup(host, { name, machine, source, group: options.group, bumpTerm });

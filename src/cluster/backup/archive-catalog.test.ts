@@ -2,8 +2,9 @@ import { expect, vi } from 'vitest';
 import { backupOf, lose } from '../../../test/cluster/unit/backups.ts';
 import { type Rig, recordOf, settingsOf, startMs, test } from '../../../test/cluster/unit/rig.ts';
 import { writeSnapshot } from '../../member/archive/read-archive.ts';
+import { termsPerRestore } from '../../member/backup/restore-bumps.ts';
 import { BucketAccess } from '../record/bucket-access.ts';
-import { archiveIds, rankArchives, termsPerRestore } from './archive-catalog.ts';
+import { archiveIds, rankArchives } from './archive-catalog.ts';
 import { OrphanSweep } from './orphan-sweep.ts';
 
 async function backUpAt(rig: Rig, id: string, index: number, term = 1): Promise<void> {

@@ -6,6 +6,7 @@ import { readManifest } from '../../member/archive/manifest.ts';
 import { Objects } from '../../member/archive/objects.ts';
 import { readSegment, type Track } from '../../member/archive/segment.ts';
 import { newestSnapshot, snapshotPage } from '../../member/archive/snapshot-search.ts';
+import { termsPerRestore } from '../../member/backup/restore-bumps.ts';
 import type { BucketAccess } from '../record/bucket-access.ts';
 import type { ClusterRecord, RecordRepository } from '../record/record.ts';
 
@@ -26,8 +27,6 @@ export interface ArchiveSummary {
   readonly hasRun: boolean;
 }
 
-/** What a restore adds to each group's term. */
-export const termsPerRestore = 1e6;
 const root = 'archive/';
 const pageKeys = 100;
 /** The most segments with which a bucket that ignores ranges is listed in full without need. */

@@ -6,15 +6,15 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { bootstrapState } from '../../engine/cluster/initial-state.ts';
-import { revisionsPerRestore } from '../../kv/restore-gap.ts';
 import { bumpRevision } from '../../kv/revision-bump.ts';
 import { placeAnchor } from '../../kv/store/clock-anchor.ts';
 import { reaches, readArchive } from '../../member/archive/read-archive.ts';
 import { inspectBackup, summaries } from '../../member/backup/backup-source.ts';
+import { raisesByCount } from '../../member/backup/restore-bumps.ts';
 import { restoreMemberOn } from '../../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../../member/backup/restored-member.ts';
 import type { Ports } from '../../ports/ports.ts';
-import { hasSnapshot, laterArchives, termsPerRestore } from '../backup/archive-catalog.ts';
+import { hasSnapshot, laterArchives } from '../backup/archive-catalog.ts';
 import { wrongKeyError } from '../backup/backup-keys.ts';
 import type { ClusterRecord, RecordRepository } from '../record/record.ts';
 import { withSalvageAdvice } from '../recovery/damaged-backup.ts';
@@ -100,15 +100,9 @@ async function restoreSealed(
   if (backup === undefined) await foundEmptyCluster(ports, name);
   else {
     const restores = sealed === undefined ? record.restores - record.recovery!.restores : 0;
-    const options = {
-      from: backup.source,
-      name,
-      clusterToken: records.access.randomId(),
-      bumpRevision: restores * revisionsPerRestore,
-      bumpTerm: restores * termsPerRestore,
-      markCompacted: restores > 0,
-    };
-    await restoreMemberOn(ports, options, bumpRevision);
+    const options = { from: backup.source, name, clusterToken: records.access.randomId() };
+    const raising = { bumper: bumpRevision, raises: raisesByCount(restores) };
+    await restoreMemberOn(ports, options, restores > 0 ? raising : undefined);
   }
   if (sealed?.clockOffsetMs !== undefined) await placeAnchor(ports.disk, sealed.clockOffsetMs);
   const lacksBackup = backup === undefined;

@@ -29,25 +29,34 @@ export interface StoodAlone {
 /**
  * Appends the entries that make this member the only one. They take effect once the log is flushed
  * and closed. The log must contain the system group.
+ * @param nextTerm chooses a higher term than the group's
  */
-export function standAlone(log: MemberLog, identity: Identity): readonly StoodAlone[] {
+export function standAlone(
+  log: MemberLog,
+  identity: Identity,
+  nextTerm: (term: number) => number,
+): readonly StoodAlone[] {
   const groups = [...log.groups()].filter((group) => group.lastIndex() > 0);
   const ids = groups.map(({ id }) => id);
   return groups.map((group) => {
     const datas = [forcedChange(identity)];
     if (group.id === SYSTEM_GROUP) datas.push(membersCommand(identity, ids));
-    return append(log, group, { datas, identity });
+    return append(log, group, { datas, identity, nextTerm });
   });
 }
 
 function append(
   log: MemberLog,
   group: GroupLog,
-  { datas, identity }: { datas: readonly Uint8Array[]; identity: Identity },
+  {
+    datas,
+    identity,
+    nextTerm,
+  }: { datas: readonly Uint8Array[]; identity: Identity; nextTerm: (term: number) => number },
 ): StoodAlone {
   const last = group.last();
   // Start a new term, as if after an election, so that no other leader has entries in it.
-  const term = Math.max(group.hardState.term, last.term) + 1;
+  const term = nextTerm(Math.max(group.hardState.term, last.term));
   const entries = datas.map((data, i): Entry => {
     const type = i === 0 ? 'configuration' : 'normal';
     return { type, term, index: last.index + 1 + i, data };

@@ -53,17 +53,25 @@ export async function* directoryBackup(
 ): AsyncGenerator<Uint8Array, void> {
   const directory = await openDirectory(ports);
   try {
-    const { clusterId, memberId, name: member } = directory.identity;
-    const writer = new BackupWriter(ports.crypto.createSha256());
-    yield writer.begin({ clusterId, member, memberId, timeMs: ports.clock.wallMs() });
-    for (const record of wanted(await catalogue(directory), options.groups)) {
-      yield* group(directory, { record, writer, began: options.began });
-    }
-    yield writer.end();
+    yield* backupOfOpen(directory, options);
     await directory.session.run<null>((then) => directory.log.close(() => then(null)));
   } finally {
     await directory.release();
   }
+}
+
+export async function* backupOfOpen(
+  directory: OpenDirectory,
+  options: DirectoryBackupOptions = {},
+): AsyncGenerator<Uint8Array, void> {
+  const { ports, identity } = directory;
+  const { clusterId, memberId, name: member } = identity;
+  const writer = new BackupWriter(ports.crypto.createSha256());
+  yield writer.begin({ clusterId, member, memberId, timeMs: ports.clock.wallMs() });
+  for (const record of wanted(await catalogue(directory), options.groups)) {
+    yield* group(directory, { record, writer, began: options.began });
+  }
+  yield writer.end();
 }
 
 function wanted(

@@ -5,7 +5,6 @@
  * join by mistake.
  */
 
-import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { stringifyJson } from '../../base/json.ts';
@@ -30,15 +29,15 @@ import type { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
 import { checkGroupName } from '../groups/member-groups.ts';
 import type { PeerOption } from '../options.ts';
-import type { BackupChunk } from './backup-iterator.ts';
+import { type BackupSource, backupFrames, inspectBackup, summaries } from './backup-source.ts';
+import { holdsKeys, placeRaisedStore, type RevisionBumper } from './raised-store.ts';
 import {
-  type BackupSource,
-  backupFrames,
-  inspectBackup,
-  type RestoredFrame,
-  summaries,
-} from './backup-source.ts';
-import { checkBump, holdsKeys, type RestoreBumps, type RevisionBumper } from './restore-bumps.ts';
+  type Raises,
+  type RestoreBumps,
+  raised,
+  raisesByClock,
+  revisionsSince,
+} from './restore-bumps.ts';
 import { foundRestoredMember } from './restored-member.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 
@@ -84,8 +83,15 @@ export interface RestoredMember {
 interface Chosen {
   readonly record: GroupRecord;
   readonly info: BackupGroupHead;
-  /** Whether its state is transformed during the restore instead of copied. */
-  readonly isRewritten: boolean;
+  /** What is added to its term. */
+  readonly bumpTerm: number;
+}
+
+/** How a restore raises fencing tokens. Without it, the groups continue exactly where they were. */
+export interface Raising {
+  readonly bumper: RevisionBumper;
+  /** Default: by the clock and the options. */
+  readonly raises?: Raises;
 }
 
 /**
@@ -93,63 +99,65 @@ interface Chosen {
  * @throws as documented on `restoreMember`
  */
 export async function restoreMemberOn(
-  ports: Pick<Ports, 'disk' | 'stores' | 'random' | 'crypto'>,
+  ports: Pick<Ports, 'disk' | 'stores' | 'random' | 'crypto' | 'clock'>,
   options: RestoreMemberOptions,
-  bumper?: RevisionBumper,
+  raising?: Raising,
 ): Promise<RestoredMember> {
-  const { bumpRevision = 0, markCompacted = false, bumpTerm = 0 } = options;
-  checkBump('bumpRevision', bumpRevision);
-  checkBump('bumpTerm', bumpTerm);
   const { from, name, clusterToken = '' } = options;
   checkPeers(name, options.peers);
   const summary = summaries.get(from);
   const info = summary ?? (await inspectBackup(from, ports.crypto.createSha256()));
   const founders: readonly Founder[] = options.peers ?? [{ name, address: '127.0.0.1:0' }];
   const names = chosenNames(options, info.groups);
-  const changesRevision = bumpRevision > 0 || markCompacted;
+  const held = [...names.keys()].map((old) => info.groups.find((each) => each.name === old)!);
+  const frames = () => summary?.frames() ?? unchangedFrames(from, ports, info.sha256);
+  const sourceOf = (group: BackupGroupHead) => ({
+    group,
+    stores: ports.stores,
+    bumper: raising!.bumper,
+    frames,
+  });
+  const rewritten = new Set<BackupGroupHead>();
+  for (const group of raising ? held : [])
+    if (await holdsKeys(sourceOf(group))) rewritten.add(group);
+  const times = { savedMs: 'timeMs' in info ? info.timeMs : 0, nowMs: ports.clock.wallMs() };
+  const raises = raising && (raising.raises ?? raisesFor(options, rewritten.size > 0, times));
   // Members that raise the revision or term by different amounts must not form one cluster.
-  const bumps = changesRevision || bumpTerm > 0 ? [bumpRevision, markCompacted, bumpTerm] : [];
-  const token = stringifyJson([clusterToken, info.sha256, [...names], ...bumps]);
+  const token = stringifyJson([clusterToken, info.sha256, [...names], ...(raises ? [raises] : [])]);
   const initial = bootstrapState(founders, clusterIdFrom(token, founders));
   const voters = initial.members.map(({ id }) => id);
-  const chosen = [...names].map(([old, called], i): Chosen => {
-    const group = info.groups.find((each) => each.name === old)!;
-    const isRewritten = changesRevision && holdsKeys(group);
+  const chosen = held.map((group, i): Chosen => {
     // A group whose log is complete from the first entry needs no saved state. Any other is marked
     // as restored, so that it cannot start without that state.
-    const restored = !isRewritten && isBeginning(baseOf(group)) ? {} : { restored: info.sha256 };
-    return { info: group, isRewritten, record: { id: i + 1, name: called, voters, ...restored } };
+    const restored =
+      !rewritten.has(group) && isBeginning(baseOf(group)) ? {} : { restored: info.sha256 };
+    const record = { id: i + 1, name: names.get(group.name)!, voters, ...restored };
+    const bumpTerm = raises ? raised(group.term, raises.term) - group.term : 0;
+    return { info: group, record, bumpTerm };
   });
   const groups = chosen.map(({ record }) => record);
   const state = { ...initial, groups, nextGroupId: groups.length + 1 };
   const configuration = { ...emptyConfiguration, voters };
   await foundRestoredMember(ports, name, { state }, async (log, session) => {
     const { clusterId } = state;
-    const filling = new Filling({
-      ports,
-      log,
-      session,
-      clusterId,
-      configuration,
-      chosen,
-      bumpTerm,
-    });
-    const frames = () => summary?.frames() ?? unchangedFrames(from, ports, info.sha256);
+    for (const { info: group, record, bumpTerm } of chosen) {
+      if (!rewritten.has(group)) continue;
+      const position = restoredPosition(group, bumpTerm);
+      const metadata = { clusterId, group: record.id, configuration, ...position };
+      await placeRaisedStore(
+        sourceOf(group),
+        raises!.revision,
+        new SnapshotPlacing(session, metadata),
+      );
+    }
+    const copied = chosen.filter((each) => !rewritten.has(each.info));
+    if (copied.length === 0 && chosen.length > 0) return;
+    const filling = new Filling({ ports, log, session, clusterId, configuration, chosen: copied });
     try {
       for await (const frame of frames()) {
         if (frame.kind === 'group') await filling.begin(frame.head.name);
         else if (frame.kind === 'group-end') await filling.end();
         else if (isContent(frame)) await filling.take(frame.kind, frame.content);
-      }
-      for (const each of chosen.filter(({ isRewritten }) => isRewritten)) {
-        assert(
-          bumper !== undefined,
-          'a revision bump was requested without a function to apply it',
-        );
-        const read = () => contentsOf(frames(), each.info.name);
-        await filling.rewrite(each, (scratch) =>
-          bumper({ group: each.info, by: bumpRevision, markCompacted, scratch, read }),
-        );
       }
     } finally {
       await filling.close();
@@ -158,10 +166,22 @@ export async function restoreMemberOn(
   return {
     clusterId: state.clusterId,
     memberId: state.members.find((member) => member.name === name)!.id,
-    groups: chosen.map(({ record, info: { name: old, index, term } }) => {
+    groups: chosen.map(({ record, bumpTerm, info: { name: old, index, term } }) => {
       return { name: record.name, from: old, index, term: term + bumpTerm };
     }),
   };
+}
+
+/** @throws QuorateError `invalid-config` */
+function raisesFor(
+  options: RestoreMemberOptions,
+  hasStore: boolean,
+  { savedMs, nowMs }: { readonly savedMs: number; readonly nowMs: number },
+): Raises {
+  if ((options.peers?.length ?? 1) === 1) return raisesByClock({ savedMs, nowMs }, options);
+  if (options.bumpRevision || !hasStore) return raisesByClock({ savedMs }, options);
+  const text = `several peers must raise the store's fencing tokens by the same amount: pass \`bumpRevision\` (--bump-revision) ${revisionsSince(savedMs, nowMs) || 1} on each`;
+  throw new QuorateError('invalid-config', text, { details: { setting: 'bumpRevision' } });
 }
 
 async function* unchangedFrames(
@@ -172,18 +192,6 @@ async function* unchangedFrames(
   const end = yield* backupFrames(from, crypto.createSha256());
   if (end.sha256 === sha256) return;
   throw new QuorateError('backup-damaged', 'the backup was changed while it was read');
-}
-
-async function* contentsOf(
-  frames: AsyncIterable<RestoredFrame>,
-  group: string,
-): AsyncGenerator<BackupChunk> {
-  let current: string | undefined;
-  for await (const frame of frames) {
-    if (frame.kind === 'group') current = frame.head.name;
-    else if (isContent(frame) && current === group)
-      yield { kind: frame.kind, bytes: frame.content };
-  }
 }
 
 /**
@@ -221,7 +229,6 @@ interface FillingInit {
   readonly clusterId: number;
   readonly configuration: ConfigurationState;
   readonly chosen: readonly Chosen[];
-  readonly bumpTerm: number;
 }
 
 /**
@@ -243,10 +250,10 @@ class Filling {
 
   async begin(name: string): Promise<void> {
     const { chosen, session, clusterId, configuration } = this.#init;
-    this.#chosen = chosen.find(({ info, isRewritten }) => info.name === name && !isRewritten);
+    this.#chosen = chosen.find(({ info }) => info.name === name);
     if (this.#chosen === undefined) return;
-    const { info, record } = this.#chosen;
-    const base = baseOf(info, this.#init.bumpTerm);
+    const { info, record, bumpTerm } = this.#chosen;
+    const base = baseOf(info, bumpTerm);
     this.#entries = entryFields(base.index);
     this.#pairs = pairFields();
     this.#state = [];
@@ -304,33 +311,6 @@ class Filling {
     await this.close();
   }
 
-  /** Writes the snapshot that `produce` generates, giving it a temporary store to work in. */
-  async rewrite(
-    { info, record }: Chosen,
-    produce: (scratch: LayeredStore) => AsyncIterable<BackupChunk>,
-  ): Promise<void> {
-    const { session, clusterId, configuration, bumpTerm } = this.#init;
-    this.#store = await this.#openStore('kv', record.name);
-    const { layered } = this.#store;
-    const position = restoredPosition(info, bumpTerm);
-    const placing = new SnapshotPlacing(session, {
-      clusterId,
-      group: record.id,
-      configuration,
-      ...position,
-    });
-    try {
-      for await (const { kind, bytes } of produce(layered))
-        await placing.write(kind === 'engine' ? kind : 'chunk', bytes);
-    } catch (error) {
-      await placing.abandon();
-      throw error;
-    }
-    await placing.finish();
-    await session.run<null>((then) => layered.clear(then));
-    await this.close();
-  }
-
   async close(): Promise<void> {
     const open = this.#store?.open;
     this.#store = undefined;
@@ -343,7 +323,7 @@ class Filling {
     const { id } = this.#chosen!.record;
     const last = entries.at(-1) ?? base!;
     const hardState = {
-      term: last.term + this.#init.bumpTerm,
+      term: last.term + this.#chosen!.bumpTerm,
       vote: NO_MEMBER,
       commit: last.index,
     };

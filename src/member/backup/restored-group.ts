@@ -15,6 +15,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { Machine } from '../../engine/group/machine.ts';
 import { type AnyDefinition, MachineDefinition } from '../../machine/definition.ts';
 import { checkFacts } from '../../machine/known-versions.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { Crypto } from '../../ports/crypto.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
@@ -28,7 +29,7 @@ import {
   groupOf,
   inspectBackup,
 } from './backup-source.ts';
-import { checkBump } from './restore-bumps.ts';
+import { raised, raisesByClock } from './restore-bumps.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 
 /** What this needs of the member. */
@@ -36,6 +37,7 @@ export interface RestoreHost {
   readonly engine: Engine;
   readonly disk: Disk;
   readonly crypto: Crypto;
+  readonly clock: Clock;
   propose(command: SystemCommand): Promise<unknown>;
 }
 
@@ -43,7 +45,7 @@ export interface RestoreHost {
 export interface RestoreGroupOptions extends RequestOptions {
   /** The group to restore from the backup. Default: its only group. */
   readonly group?: string;
-  /** Added to the group's term, so that the fencing tokens of `lead()` keep growing. Default 0. */
+  /** @hidden Added to what the group's term is raised by anyway. */
   readonly bumpTerm?: number;
 }
 
@@ -69,7 +71,6 @@ export interface GroupRestore {
  */
 export async function placeGroup(host: RestoreHost, restore: GroupRestore): Promise<void> {
   const { name, source, bumpTerm = 0 } = restore;
-  checkBump('bumpTerm', bumpTerm);
   const { engine } = host;
   if (engine.system.groupNamed(name) !== undefined) {
     throw new QuorateError('group-exists', `group ${name} already exists`);
@@ -77,6 +78,8 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
   const info = await inspectBackup(source, host.crypto.createSha256());
   const group = groupOf(info, restore.group);
   checkMachine(restore, group);
+  const raises = raisesByClock({ savedMs: info.timeMs, nowMs: host.clock.wallMs() }, { bumpTerm });
+  const bumped = { ...group, term: raised(group.term, raises.term) };
   const restored = host.crypto.randomBytes(16).toHex();
   const voters = [engine.self];
   try {
@@ -86,7 +89,6 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
       voters,
       restored,
     })) as GroupRecord;
-    const bumped = { ...group, term: group.term + bumpTerm };
     await place(host, { id: record.id, group: bumped, source, sha256: info.sha256 });
   } catch (error) {
     // Best-effort rollback. If it fails, opening the group throws `restore-unfinished`.

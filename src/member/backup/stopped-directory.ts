@@ -12,6 +12,7 @@ import { GroupState } from '../../engine/group/state.ts';
 import type { GroupLog } from '../../engine/log/group-log.ts';
 import type { MemberLog } from '../../engine/log/member-log.ts';
 import { type OpenedLog, openLog } from '../../engine/log/opening.ts';
+import type { LogOptions } from '../../engine/log/settings.ts';
 import { type FoundSnapshots, findSnapshots } from '../../engine/snapshots/snapshot-files.ts';
 import type { SnapshotMetadata } from '../../engine/snapshots/snapshot-format.ts';
 import { restoreFile } from '../../engine/snapshots/snapshot-restore.ts';
@@ -33,7 +34,10 @@ export interface OpenDirectory {
   release(): Promise<void>;
 }
 
-export async function openDirectory(ports: DirectoryPorts): Promise<OpenDirectory> {
+export async function openDirectory(
+  ports: DirectoryPorts,
+  options: LogOptions = {},
+): Promise<OpenDirectory> {
   const lock = await settled<DirectoryLock>((then) => ports.disk.lock('', then));
   const session = new DiskSession(ports.disk);
   const release = async (): Promise<void> => {
@@ -42,7 +46,7 @@ export async function openDirectory(ports: DirectoryPorts): Promise<OpenDirector
   };
   try {
     const opened = await session.run<OpenedLog | 'new'>((then) =>
-      openLog(session.requests, {}, then),
+      openLog(session.requests, options, then),
     );
     if (opened === 'new')
       throw new QuorateError('not-a-member', 'the directory contains no member data');

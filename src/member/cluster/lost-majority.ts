@@ -1,12 +1,18 @@
 /** Runs the recovery steps of engine/cluster/lost-majority.ts against a data directory. */
 import { QuorateError } from '../../base/errors.ts';
+import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { type StoodAlone, standAlone } from '../../engine/cluster/lost-majority.ts';
-import { type OpenedLog, openLog } from '../../engine/log/opening.ts';
+import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { LogOptions } from '../../engine/log/settings.ts';
-import type { DirectoryLock } from '../../ports/disk.ts';
 import type { Ports } from '../../ports/ports.ts';
-import { settled } from '../../ports/settled.ts';
-import { DiskSession } from '../drivers/disk-session.ts';
+import { emptyConfiguration } from '../../raft/configuration.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { backupFrames } from '../backup/backup-source.ts';
+import { backupOfOpen } from '../backup/directory-backup.ts';
+import { holdsKeys, placeRaisedStore, type RevisionBumper } from '../backup/raised-store.ts';
+import { type Raise, raised, raisesByClock } from '../backup/restore-bumps.ts';
+import { SnapshotPlacing } from '../backup/snapshot-placing.ts';
+import { catalogue, type OpenDirectory, openDirectory } from '../backup/stopped-directory.ts';
 
 /** The result of `recoverLostMajority()`: the surviving member and its recovered state. */
 export interface LostMajorityReport {
@@ -19,39 +25,62 @@ export interface LostMajorityReport {
 /**
  * Makes a stopped member the only member of its cluster.
  *
+ * @param bumper raises the fencing tokens above those of the lost writes. Without it they repeat, as in etcd.
  * @throws QuorateError `directory-locked` if it is running, `not-a-member` if the directory has no
  * member data, `log-damaged` and other errors of opening a log, or a disk error
  */
 export async function recoverLostMajorityOn(
   ports: Ports,
   options: LogOptions = {},
+  bumper?: RevisionBumper,
 ): Promise<LostMajorityReport> {
-  const lock = await settled<DirectoryLock>((then) => ports.disk.lock('', then));
-  const session = new DiskSession(ports.disk);
+  const directory = await openDirectory(ports, options);
   try {
-    return await rewrite(session, options);
+    const { log, identity, session } = directory;
+    if (!log.group(SYSTEM_GROUP)?.lastIndex()) {
+      const message = 'the directory contains no data of a member that has joined a cluster';
+      throw new QuorateError('not-a-member', message);
+    }
+    const nowMs = ports.clock.wallMs();
+    const raises = raisesByClock({ savedMs: nowMs, nowMs });
+    if (bumper !== undefined) await raiseStore(directory, bumper, raises.revision);
+    const groups = standAlone(log, identity, (term) =>
+      bumper === undefined ? term + 1 : raised(term, raises.term),
+    );
+    log.flush();
+    await session.run<void>((then) => log.close(then));
+    if (log.fault !== undefined) throw log.fault;
+    const { name, memberId, clusterId } = identity;
+    return { name, memberId, clusterId, groups };
   } finally {
-    await session.close();
-    await new Promise<void>((resolve) => lock.release(() => resolve()));
+    await directory.release();
   }
 }
 
-async function rewrite(session: DiskSession, options: LogOptions): Promise<LostMajorityReport> {
-  const opened = await session.run<OpenedLog | 'new'>((then) =>
-    openLog(session.requests, options, then),
-  );
-  if (opened === 'new') throw noMember();
-  const { log, identity } = opened;
-  const groups = standAlone(log, identity);
-  if (groups.every(({ group }) => group !== 0)) throw noMember();
-  log.flush();
-  await session.run<void>((then) => log.close(then));
-  if (log.fault !== undefined) throw log.fault;
-  const { name, memberId, clusterId } = identity;
-  return { name, memberId, clusterId, groups };
-}
-
-function noMember(): QuorateError {
-  const message = 'the directory contains no data of a member that has joined a cluster';
-  return new QuorateError('not-a-member', message);
+/** Replaces the store's log by a snapshot, as if a leader had sent it. */
+async function raiseStore(
+  directory: OpenDirectory,
+  bumper: RevisionBumper,
+  raise: Raise,
+): Promise<void> {
+  const { ports, session, log, identity } = directory;
+  if (!(await catalogue(directory)).some(({ name }) => name === 'kv')) return;
+  const backup = { read: () => backupOfOpen(directory, { groups: ['kv'] }) };
+  const frames = () => backupFrames(backup, ports.crypto.createSha256());
+  let group: BackupGroupHead | undefined;
+  for await (const frame of frames()) {
+    if (frame.kind !== 'group') continue;
+    group = frame.head;
+    break;
+  }
+  if (group === undefined) return;
+  const source = { group, stores: ports.stores, bumper, frames };
+  if (!(await holdsKeys(source))) return;
+  const term = Math.max(log.openGroup(group.id).hardState.term, group.term) + 1;
+  const snapshot = { index: group.index + 1, term };
+  const configuration = { ...emptyConfiguration, voters: [identity.memberId] };
+  const metadata = { clusterId: identity.clusterId, group: group.id, configuration, ...snapshot };
+  await placeRaisedStore(source, raise, new SnapshotPlacing(session, metadata));
+  const hardState = { term, vote: NO_MEMBER, commit: snapshot.index };
+  log.append({ group: group.id, entries: [], snapshot, hardState });
 }

@@ -7,7 +7,7 @@
  * head must be read after the tags.
  */
 import { latin1 } from '../../base/latin1.ts';
-import { revisionsPerRestore } from '../../kv/restore-gap.ts';
+import { revisionsPerRestore } from '../../member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import { freeCounters, freedPerCall, getCounter, setCounter } from '../../primitives/counter.ts';

@@ -59,7 +59,7 @@ test('restores to a point in time, even one inside a log segment or before the n
     await world.sleep(5);
   }
   await archiver.flush(never);
-  const { ledger, found } = await world.restored({ atMs: times[1]!, bumpTerm: 20 });
+  const { ledger, found } = await world.restored({ atMs: times[1]!, restores: 1 });
   expect(ledger.machine.effects).toEqual(a.ledger.machine.effects.slice(0, 2));
   expect(ledger.leadership.term).toBeGreaterThan(20);
   expect(found.groups.map(({ name }) => name)).toEqual(['ledger']);

@@ -106,16 +106,15 @@ test('uploads nothing for an idle store, and restores it with or without raising
   expect([world.bucket.writes, archiver.lagMs]).toEqual([writes, 0]);
   const end = applied();
   expect((await archiver.flush(never))[0]!.index).toBeGreaterThanOrEqual(end);
-  for (const bumpRevision of [0, 1000]) {
+  for (const restores of [0, 1]) {
     const host = await world.host();
-    const bumps = { bumpRevision, markCompacted: true, bumpTerm: 50 };
-    await world.restore(host, bumpRevision > 0 ? bumps : {});
+    await world.restore(host, { restores });
     const { store, member } = await openStore(world, host);
-    expect(await store.counter('n').add(1)).toBe(bumpRevision === 0 ? 8 : 9);
+    expect(await store.counter('n').add(1)).toBe(restores === 0 ? 8 : 9);
     const next = await store.lock('l', ({ fencingToken }) => fencingToken);
-    expect(next).toBeGreaterThan(token + bumpRevision);
-    expect(member.engine.replica(1)!.appliedTerm > 50).toBe(bumpRevision > 0);
-    if (bumpRevision === 0) await world.archiver({ ...host, member }).flush(never);
+    expect(next).toBeGreaterThan(token + restores * 1e10);
+    expect(member.engine.replica(1)!.appliedTerm > 50).toBe(restores > 0);
+    if (restores === 0) await world.archiver({ ...host, member }).flush(never);
     await member.close();
     expect(world.keys('snapshots/')).toHaveLength(1);
   }

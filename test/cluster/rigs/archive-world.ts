@@ -5,7 +5,7 @@ import { bumpRevision } from '../../../src/kv/revision-bump.ts';
 import type { Archive } from '../../../src/member/archive/archive.ts';
 import { Archiver } from '../../../src/member/archive/archiver.ts';
 import { readArchive } from '../../../src/member/archive/read-archive.ts';
-import type { RestoreBumps } from '../../../src/member/backup/restore-bumps.ts';
+import { raisesByCount } from '../../../src/member/backup/restore-bumps.ts';
 import { restoreMemberOn } from '../../../src/member/backup/restored-directory.ts';
 import type { Group } from '../../../src/member/groups/group.ts';
 import type { Member } from '../../../src/member/member.ts';
@@ -124,16 +124,24 @@ export class ArchiveWorld {
   /** Fills a host's directory from the archive. */
   async restore(
     { name, ports, archive }: Host,
-    { atMs, all = [], ...bumps }: RestoreBumps & { atMs?: number; all?: readonly Host[] } = {},
+    {
+      atMs,
+      all = [],
+      restores = 0,
+    }: { restores?: number; atMs?: number; all?: readonly Host[] } = {},
   ) {
     const found = await readArchive(archive, atMs === undefined ? {} : { atMs });
     if (found === undefined) throw new Error('the archive has no snapshot');
-    const options = { from: found.source, name, ...peersOf(all), ...bumps };
-    await restoreMemberOn(ports, options, bumpRevision);
+    const options = { from: found.source, name, ...peersOf(all) };
+    await restoreMemberOn(
+      ports,
+      options,
+      restores > 0 ? { bumper: bumpRevision, raises: raisesByCount(restores) } : undefined,
+    );
     return found;
   }
 
-  async restored(options: RestoreBumps & { atMs?: number; keys?: readonly string[] } = {}) {
+  async restored(options: { restores?: number; atMs?: number; keys?: readonly string[] } = {}) {
     const { keys, ...rest } = options;
     const host = await this.host(keys);
     const found = await this.restore(host, rest);

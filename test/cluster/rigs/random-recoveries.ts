@@ -9,7 +9,7 @@
 
 import { hasCode } from '../../../src/base/has-code.ts';
 import type { SeededRandom } from '../../../src/base/seeded-random.ts';
-import { revisionsPerRestore } from '../../../src/kv/restore-gap.ts';
+import { revisionsPerRestore } from '../../../src/member/backup/restore-bumps.ts';
 import { checkAftermath, untilHealthy } from './aftermath.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 import { quotaBytes, Shortages } from './shortages.ts';

@@ -18,8 +18,6 @@ const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`
 
 it.for([
   ['restored', {}],
-  ['restored with a bump', { bumpRevision: 1e9 }],
-  ['restored and marked as compacted', { bumpRevision: 1e9, markCompacted: true }],
   ['recreated', undefined],
 ] as const)(
   'watches, subscriptions, result() and settings notice that the cluster was %s',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { revisionsPerRestore } from '../../../kv/restore-gap.ts';
+import { revisionsPerRestore } from '../../../member/backup/restore-bumps.ts';
 import { UnflushedWrites } from './unflushed-writes.ts';
 
 const [old, recovered] = [7, revisionsPerRestore + 5];

@@ -2,7 +2,7 @@
  * Knows which of a store's acknowledged writes `flush()` has covered, and which a restore may have
  * dropped. Each restore raises the revision by far more than a store can use between two.
  */
-import { revisionsPerRestore } from '../../../kv/restore-gap.ts';
+import { revisionsPerRestore } from '../../../member/backup/restore-bumps.ts';
 
 export function spansRestore(revision: number, other: number): boolean {
   return Math.abs(other - revision) >= revisionsPerRestore / 2;
