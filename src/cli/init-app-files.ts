@@ -53,7 +53,7 @@ await runService({
 });`;
   const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
   return `# With recover: 'auto', the store returns by itself after losing most replicas' data. That may lose the last second of
-# writes unless you await store.flush(), and a bucket outage of over about 20 s pauses the store.
+# writes not wrapped in store.flush(), and a bucket outage of over about 20 s pauses the store.
 # A replica stays ready while it is cut off or the store is full, although its store calls fail: alert on health().ok.
 # ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
 }

@@ -8,6 +8,7 @@
 import { CancelController } from '../base/cancel-signal.ts';
 import type { Clock } from '../ports/clock.ts';
 import { endsWithin, sleep } from '../ports/sleep.ts';
+import { Flushes } from '../store/runtime/flush.ts';
 import { type Application, retire, shutDown } from '../store/runtime/shutdown.ts';
 import type { Store } from '../store/store.ts';
 import { closeAfterMs, type Deadlines } from './deadlines.ts';
@@ -114,7 +115,7 @@ export class Shutdown {
 
   async #flush(): Promise<void> {
     try {
-      await this.#store.flush();
+      await new Flushes(this.#store.core.client, 'upload').upload({});
     } catch (err) {
       const level = this.#store.core.phase.hasReached('ending') ? 'debug' : 'warn';
       this.#store.core.logger[level]({ err }, 'could not flush during the shutdown');

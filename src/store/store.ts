@@ -640,13 +640,12 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Resolves once every write that was acknowledged before the call is in the cluster's bucket, so that
-   * it survives the loss of every replica. Concurrent calls share an upload. Without a bucket, it
-   * resolves at once and promises nothing.
+   * Inside a job, step, scheduled run or `once()`: resolves once every write that was acknowledged before
+   * the call is in the cluster's bucket, so that it survives the loss of every replica. Concurrent calls
+   * share an upload. Without a bucket, it resolves at once and promises nothing.
    *
-   * @throws QuorateError `writes-lost` if a recovery may have dropped writes of this store that were not
-   *   flushed. Once reported, that ends with any caller's next write, so pass a callback unless the flush
-   *   directly follows a single write. `timeout`, `aborted`, `closing`
+   * @throws QuorateError `writes-lost` if the store has recovered since the handler started;
+   *   `invalid-config` outside a handler, where it needs a callback; `timeout`, `aborted`, `closing`
    */
   flush(options?: CallOptions): Promise<void>;
   /**

@@ -270,6 +270,7 @@ test('the commands for fixed members work', async () => {
   for (const part of ['explain', 'help', 'lock', 'members remove'])
     await run(printed.runbook(`quorate ${part}`));
   await Promise.all(stores.map((store) => store.close()));
+  await run(printed.runbook('survivor.backup'));
   await run(printed.runbook('quorate recover --data'));
   await run(printed.constant('quorate recover'));
   expect(await (await member(peers[0]!)).get('key')).toBe('value');

@@ -40,7 +40,7 @@ async function deploy<Api>(recipe: string, ...args: unknown[]) {
     api: start(store, ...args),
     result: (queue: string, id: string) => world.run(store.queue(queue).result(id)),
     cancel: (queue: string, id: string) => store.queue(queue).cancel(id),
-    flush: () => store.flush(),
+    flush: () => store.flush(() => {}),
     /** After a crash, the next replica has the disk. A recovery has only the bucket. */
     async lose(loss: Loss, nextArgs = args) {
       await world.run(store.put('unflushed', 'yes'));

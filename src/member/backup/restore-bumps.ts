@@ -20,6 +20,10 @@ const revisionsPerMs = revisionsPerRestore / 3_600_000;
 const margin = 10 * revisionsPerRestore;
 const bumpMax = 4e15;
 
+export function spansRestore(revision: number, other: number): boolean {
+  return Math.abs(other - revision) >= revisionsPerRestore / 2;
+}
+
 /** Options of a restore. All members of the new cluster must use the same. */
 export interface RestoreBumps {
   /**

@@ -134,7 +134,12 @@ async function attempt(
     fencingToken: held.fencingToken,
     writes: buffer.root(),
   };
-  const call = new Work({ name: key, clock: core.clock, job: handlerContext.current.work?.job });
+  const call = new Work({
+    name: key,
+    clock: core.clock,
+    start: { client: core.client, revision: held.fencingToken },
+    job: handlerContext.current.work?.job,
+  });
   const value = await inLockScope(() => runWork(call, () => work(run)));
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };

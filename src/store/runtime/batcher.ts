@@ -400,7 +400,6 @@ export class Batcher {
     if (batch.isPart) this.#readParts = isCut ? 'cut' : 'fit';
     if (batch.hasEstimates) this.#items.learn(calls, results);
     let blob = 0;
-    let revision: number | undefined;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;
       if (isWireError(result)) {
@@ -408,13 +407,12 @@ export class Batcher {
         calls[at]!.reject(errorOf(result));
         continue;
       }
-      revision = result[1];
+      const revision = result[1];
       if (revision > client.seenRevision) client.seenRevision = revision;
       const own = result[2] === 0 ? noBlobs : blobs.slice(blob, blob + result[2]);
       blob += result[2];
       calls[at]!.resolve({ value: result[0], revision: result[1], blobs: own, nowMs });
     }
-    if (this.#writes && revision !== undefined) client.unflushed.acknowledged(revision);
     if (results.length < calls.length) this.#queue.putBack(calls.slice(results.length));
     else if (this.#window.length === 0 && this.#queue.first === undefined)
       this.#readParts = 'untried';

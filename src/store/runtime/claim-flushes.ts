@@ -3,8 +3,8 @@
  * crashes the only replica would lose its attempt with every recovery, and never run out of them.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { spansRestore } from '../../member/backup/restore-bumps.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
-import { spansRestore } from '../backends/calls/unflushed-writes.ts';
 import type { ClusterMode } from './cluster-mode.ts';
 
 export class ClaimFlushes {

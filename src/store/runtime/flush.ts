@@ -1,11 +1,12 @@
 /** Waits until the acknowledged writes are in the bucket. */
 import { QuorateError } from '../../base/errors.ts';
+import { spansRestore } from '../../member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
-import { spansRestore } from '../backends/calls/unflushed-writes.ts';
 import { ownPrefix } from '../backends/key-layout.ts';
+import { handlerContext } from './handler-context.ts';
 
 /** Bounds how long later calls wait behind an attempt whose callers may have given up. */
 const attemptMsMax = 30_000;
@@ -34,15 +35,28 @@ export class Flushes {
   async flushAfter<Result>(write: () => Result | Promise<Result>, limits: Limits): Promise<Result> {
     const before = await this.#client.retry(limits, () => this.#recentRevision());
     const result = await write();
-    const after = await this.#client.retry(limits, () => this.#join());
-    if (after !== undefined && spansRestore(before, after)) throw writesLost();
+    // A store without a bucket may have been restored from a file.
+    const after = await this.#client.retry(
+      limits,
+      async () => (await this.#join()) ?? this.#revision(),
+    );
+    if (spansRestore(before, after)) throw writesLost();
     return result;
   }
 
+  /** Covers the calling handler from its start. Other callers' writes cannot be told apart. */
   async flush(limits: Limits): Promise<void> {
-    const mayBeLost = this.#client.unflushed.begin();
-    const revision = await this.#client.retry(limits, () => this.#join());
-    if (revision !== undefined && mayBeLost()) throw writesLost();
+    const { work } = handlerContext.current;
+    const caller = [work?.job, work].find(
+      (each) => each?.isRunning && each.init.start.client === this.#client,
+    );
+    if (caller === undefined) {
+      const text =
+        'outside a job, step, scheduled run or once() of this store, flush() cannot know which writes to confirm: pass them as a callback, as in flush(() => store.put(key, value))';
+      throw new QuorateError('invalid-config', text);
+    }
+    const after = await this.#client.retry(limits, () => this.#join());
+    if (after !== undefined && spansRestore(caller.init.start.revision, after)) throw writesLost();
   }
 
   /** Like `flush`, for a caller that notices a recovery by itself. */
@@ -69,13 +83,9 @@ export class Flushes {
   /** Resolves to the store's revision after the upload; to undefined if there is no bucket, or it is not read. */
   async #attempt(): Promise<number | undefined> {
     this.#next = undefined;
-    const { backend, unflushed } = this.#client;
-    const upTo = unflushed.count;
+    const { backend } = this.#client;
     const hasBucket = await backend.flush(this.#limits, this.#purpose === 'paced-upload');
-    if (!hasBucket || this.#purpose !== 'flush') return undefined;
-    const revision = await this.#revision();
-    unflushed.uploaded(upTo, revision);
-    return revision;
+    return hasBucket && this.#purpose === 'flush' ? this.#revision() : undefined;
   }
 
   async #revision(): Promise<number> {

@@ -11,6 +11,8 @@ export interface WorkInit {
   /** The same in every attempt, and in no other work. */
   readonly name: string;
   readonly clock: Clock;
+  /** The client of its store, and the revision of its claim or lock. */
+  readonly start: { readonly client: object; readonly revision: number };
   /** The id that a job's handler sees. */
   readonly id?: string;
   /** The outermost work around a `once()`. */

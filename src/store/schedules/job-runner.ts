@@ -137,7 +137,8 @@ export class JobRunner {
       if (claimFlushes.mayBeNeeded(fencingToken)) await claimFlushes.flush(fencingToken, [signal]);
       try {
         signal.throwIfAborted();
-        const run = new Work({ name: `${namedKey('schedule', name)}/${time}`, clock });
+        const start = { client: this.#core.client, revision: fencingToken };
+        const run = new Work({ name: `${namedKey('schedule', name)}/${time}`, clock, start });
         const writes = await this.#work(running, run);
         const completed = await this.#record.finish(state, this.#ended(running, startedAt), writes);
         run.succeeded(this.#core.work);

@@ -65,7 +65,7 @@ test.each<[string, (store: Store, cluster: ClusterWorld) => Promise<unknown>]>([
   ],
 ])('the %s leaves the bucket, and then the uploads end', async (_, write) => {
   const { cluster, store } = await started();
-  await cluster.run(write(store, cluster).then(() => store.flush()));
+  await cluster.run(write(store, cluster).then(() => store.flush(() => {})));
   expect(copies(cluster)).toBeGreaterThan(0);
   await cluster.until(() => copies(cluster) === 0, boundMs);
   await cluster.pass(historyMs);

@@ -19,7 +19,7 @@ async function runOnce(cluster: ClusterWorld, value: string, run: Run = {}): Pro
   const replica = cluster.start(options, run.hasVolume ? cluster.replicas.at(-1) : undefined);
   const store = await cluster.run(replica.opened);
   for (let at = 0; at < (run.writes ?? 1); at++) await cluster.run(store.put('key', value));
-  await cluster.run(run.crashes ? store.flush() : cluster.stop(replica));
+  await cluster.run(run.crashes ? store.flush(() => {}) : cluster.stop(replica));
   cluster.kill(replica);
   await cluster.pass(2 * retentionMs);
 }

@@ -11,7 +11,7 @@ test.each([
   const cluster = new ClusterWorld();
   const old = await one(cluster, { cluster: { encryptionKey: before } });
   await add(cluster, old);
-  await cluster.run(old.store!.flush());
+  await cluster.run(old.store!.flush(() => {}));
   const replicas = await cluster.scaleUp(2, { cluster: { encryptionKey: after } });
   await cluster.run(cluster.stop(old));
   await cluster.pass(5_000);
@@ -20,7 +20,7 @@ test.each([
   cluster.bucket.cutOff.add(coordinator.name);
   await add(cluster, follower);
   // Too short for the follower to become the coordinator.
-  await cluster.run(follower.store!.flush({ timeoutMs: 1_800 }));
+  await cluster.run(follower.store!.flush(() => {}, { timeoutMs: 1_800 }));
   for (const replica of replicas) cluster.kill(replica);
   await cluster.run(cluster.restore({ keys: ['new'] }));
   expect(await add(cluster, await one(cluster, { cluster: { encryptionKey: 'new' } }))).toBe(3);

@@ -208,7 +208,7 @@ test('on a nearly full disk, the log keeps what the backup has yet to upload', a
   const { store, member } = all[0]!;
   resize(all[0]!, 200 * MIB);
   await cluster.until(() => member!.engine.log.savesSpace);
-  await cluster.run(store!.flush());
+  await cluster.run(store!.flush(() => {}));
   const log = member!.engine.log.group(member!.engine.system.state.groups[0]!.id)!;
   const uploaded = log.lastIndex();
   const write = async (mebibytes: number) => {

@@ -130,7 +130,7 @@ describe('the lease', () => {
   test('leaves no restored session alive in the next cluster', async () => {
     const cluster = new ClusterWorld();
     const old = await one(cluster, { ...auto, sessionTtlMs: 20_000 });
-    await cluster.run(old.store!.lock('l', () => old.store!.flush()));
+    await cluster.run(old.store!.lock('l', () => old.store!.flush(() => {})));
     const sessions = ({ backend }: Replica) => cluster.run(backend!.served!.kv.leases());
     expect(await sessions(old)).toHaveLength(1);
     cluster.kill(old);
@@ -252,10 +252,10 @@ describe('flush()', () => {
     const client = await one(cluster, { cluster: { role: 'client' } });
     await add(cluster, member);
     cluster.bucket.heldUntilMs.set(member.name, cluster.world.nowMs + 300);
-    const earlier = member.store!.flush().catch((error: unknown) => error);
+    const earlier = member.store!.flush(() => {}).catch((error: unknown) => error);
     await cluster.pass(100);
     await add(cluster, client);
-    await cluster.run(client.store!.flush());
+    await cluster.run(client.store!.flush(() => {}));
     expect(await cluster.run(earlier)).toBeUndefined();
     for (const replica of [member, client]) cluster.kill(replica);
     await cluster.run(cluster.restore());
@@ -272,7 +272,7 @@ describe('flush()', () => {
     // Its upload arrives after the recovery has read the backup.
     const arrivesMs = cluster.world.nowMs + 3 * leaseMs;
     cluster.bucket.heldUntilMs.set(old.name, arrivesMs);
-    const outcome = old.store!.flush({ timeoutMs: 500 }).catch((error) => error.code);
+    const outcome = old.store!.flush(() => {}, { timeoutMs: 500 }).catch((error) => error.code);
     expect(await cluster.run(outcome)).toBe('timeout');
     cluster.kill(old);
     await one(cluster, auto);
@@ -293,7 +293,9 @@ describe('flush()', () => {
     await cluster.until(() => group(writer).role === 'leader');
     group(uploader).isHeld = true;
     await add(cluster, writer);
-    await expect(cluster.run(writer.store!.flush({ timeoutMs: 500 }))).rejects.toMatchObject({
+    await expect(
+      cluster.run(writer.store!.flush(() => {}, { timeoutMs: 500 })),
+    ).rejects.toMatchObject({
       code: 'timeout',
     });
   });

@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { recordKey } from '../../../src/cluster/record/record.ts';
 import { SYSTEM_GROUP } from '../../../src/engine/ids.ts';
-import { text } from '../../../src/store/keys/formats.ts';
+import { text } from '../../../src/store.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from '../rigs/cluster-world.ts';
 import { add, one } from '../rigs/steps.ts';
 
@@ -15,7 +15,7 @@ const withAuto = (cluster: object, more: ReplicaOptions = {}): ReplicaOptions =>
 });
 /** Uploads only when asked to. */
 const lazy = withAuto({ backupEveryMs: 3_600_000 });
-const flush = (cluster: ClusterWorld, { store }: Replica) => cluster.run(store!.flush());
+const flush = (cluster: ClusterWorld, { store }: Replica) => cluster.run(store!.flush(() => {}));
 const count = (cluster: ClusterWorld, { store }: Replica) => cluster.run(store!.counter('n').get());
 const token = (cluster: ClusterWorld, { store }: Replica) =>
   cluster.run(store!.lock('t', ({ fencingToken }) => fencingToken));
@@ -122,26 +122,36 @@ describe('a survivor', () => {
     expect(cluster.setAside).toEqual([survivor!.name]);
   });
 
-  test('is told that its unflushed writes may be lost, until it writes again', async () => {
-    const cluster = new ClusterWorld();
-    const member = await one(cluster, lazy);
-    const [careless, careful] = (await cluster.scaleUp(
-      2,
-      withAuto({ role: 'client' }),
-    )) as Replica[];
-    await add(cluster, careful!);
-    await flush(cluster, careful!);
-    await add(cluster, careless!);
-    cluster.kill(member);
-    const pending = careless!.store!.flush({ timeoutMs: 30_000 }).catch((error) => error.code);
-    await one(cluster, auto);
-    expect(await cluster.run(pending)).toBe('writes-lost');
-    await expect(flush(cluster, careless!)).rejects.toMatchObject({ code: 'writes-lost' });
-    await flush(cluster, careful!);
-    expect(await add(cluster, careless!)).toBe(2);
-    await flush(cluster, careless!);
-    expect(cluster.lines).toContainEqual(expect.stringMatching(/^error r2: .* may be lost$/));
-  });
+  test.for(['job', 'once', 'schedule'])(
+    'is told in a %s that a recovery has lost the writes that it flushes',
+    async (kind) => {
+      const cluster = new ClusterWorld();
+      const member = await one(cluster, lazy);
+      const store = (await one(cluster, withAuto({ role: 'client' }))).store!;
+      const [written, recovered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const outcome = Promise.withResolvers<string>();
+      const handler = async () => {
+        await store.flush();
+        await store.put('order', 'paid');
+        written.resolve();
+        await recovered.promise;
+        outcome.resolve(await store.flush({ timeoutMs: 30_000 }).catch((error) => error.code));
+      };
+      if (kind === 'once') store.once('pay', handler).catch(() => {});
+      const due = new Date(member.node.clocks.wallMs() + 2_000).toISOString();
+      if (kind === 'schedule') void store.schedule('pay', due, handler);
+      if (kind === 'job') {
+        void store.queue('pay').work(handler);
+        await cluster.run(store.queue('pay').push('order'));
+      }
+      await cluster.run(written.promise);
+      cluster.kill(member);
+      await one(cluster, auto);
+      recovered.resolve();
+      expect(await cluster.run(outcome.promise)).toBe('writes-lost');
+      expect(cluster.lines).toContainEqual(expect.stringMatching(/^error r2: .* may be lost$/));
+    },
+  );
 
   test("is told that a callback's write may be lost, after another caller has moved on", async () => {
     const cluster = new ClusterWorld();
@@ -159,7 +169,6 @@ describe('a survivor', () => {
     await add(cluster, client);
     cluster.kill(member);
     await one(cluster, auto);
-    await expect(flush(cluster, client)).rejects.toMatchObject({ code: 'writes-lost' });
     expect(await cluster.run(store.flush(() => store.counter('n').add()))).toBe(1);
     await flush(cluster, client);
     finish();
@@ -425,11 +434,13 @@ describe('flush()', () => {
     await cluster.pass(2_000);
     await add(cluster, all[0]!);
     expect(await requestsOf(cluster, () => cluster.sleep(3_000))).toEqual([]);
-    const flushAll = () => Promise.all(all.map(({ store }) => store!.flush()));
+    const flushAll = () => Promise.all(all.map(({ store }) => store!.flush(() => {})));
     expect(await requestsOf(cluster, flushAll)).toEqual(['swap']);
     expect(await requestsOf(cluster, flushAll)).toEqual([]);
     const calls = vi.spyOn(all[0]!.backend!, 'flush');
-    await cluster.run(Promise.all(Array.from({ length: 100 }, () => all[0]!.store!.flush())));
+    await cluster.run(
+      Promise.all(Array.from({ length: 100 }, () => all[0]!.store!.flush(() => {}))),
+    );
     expect(calls).toHaveBeenCalledOnce();
     for (const replica of all) cluster.kill(replica);
     await cluster.run(cluster.restore());
@@ -453,12 +464,14 @@ describe('flush()', () => {
     const replica = await one(cluster);
     cluster.bucket.cutOff.add('*');
     await add(cluster, replica);
-    await expect(cluster.run(replica.store!.flush({ timeoutMs: 2_000 }))).rejects.toMatchObject({
+    await expect(
+      cluster.run(replica.store!.flush(() => {}, { timeoutMs: 2_000 })),
+    ).rejects.toMatchObject({
       code: 'timeout',
       message: expect.stringContaining('bucket outage'),
     });
     const abort = new AbortController();
-    const aborted = replica.store!.flush({ signal: abort.signal });
+    const aborted = replica.store!.flush(() => {}, { signal: abort.signal });
     abort.abort();
     await expect(cluster.run(aborted)).rejects.toMatchObject({ code: 'aborted' });
     cluster.bucket.cutOff.clear();
@@ -470,7 +483,7 @@ describe('flush()', () => {
     const old = await one(cluster, lazy);
     await add(cluster, old);
     isolate(cluster, old);
-    const outcome = old.store!.flush({ timeoutMs: 30_000 }).catch((error) => error.code);
+    const outcome = old.store!.flush(() => {}, { timeoutMs: 30_000 }).catch((error) => error.code);
     const fresh = await one(cluster, auto);
     cluster.bucket.cutOff.clear();
     await cluster.pass(1_000);

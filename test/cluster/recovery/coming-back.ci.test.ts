@@ -237,7 +237,7 @@ describe.each(['manual', 'auto'] as const)('revoked credentials with recover: %s
     for (const [at, replica] of old.entries()) {
       const fresh = await one(cluster, options);
       expect(await add(cluster, fresh)).toBe(at + 2);
-      await cluster.run(fresh.store!.flush());
+      await cluster.run(fresh.store!.flush(() => {}));
       await cluster.run(cluster.stop(replica));
     }
     expect(cluster.record).toMatchObject({ epoch: 1, restores: 0 });

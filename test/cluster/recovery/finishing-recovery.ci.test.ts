@@ -145,7 +145,7 @@ describe('after a recovery', () => {
     let started = (_isFlushed: boolean): void => {};
     void queue.work(() => started(uploads > 0));
     const isFlushed = async () => {
-      await cluster.run(client.store!.flush());
+      await cluster.run(client.store!.flush(() => {}));
       uploads = 0;
       return cluster.run(
         new Promise((resolve, reject) => {

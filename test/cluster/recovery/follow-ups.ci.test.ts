@@ -65,21 +65,21 @@ test('a replica that has stepped in does not wait to outrun a recovered coordina
   };
   const write = () => coordinator!.store!.put('key', 'value');
   await cluster.run(write());
-  await cluster.run(coordinator!.store!.flush());
+  await cluster.run(coordinator!.store!.flush(() => {}));
   expect([...writers]).toEqual([coordinator!.name]);
 
   bucket.cutOff.add(coordinator!.name);
   await cluster.run(write());
   const fromMs = world.nowMs;
   let tookMs: number | undefined;
-  void other!.store!.flush().then(() => (tookMs = world.nowMs - fromMs));
+  void other!.store!.flush(() => {}).then(() => (tookMs = world.nowMs - fromMs));
   await cluster.pass(600);
   bucket.cutOff.clear();
   bucket.heldUntilMs.set(coordinator!.name, fromMs + 900);
   // The other replica is slow, so the newest segment that it has read is always outdated.
   while (world.nowMs - fromMs < 5_000) {
     bucket.heldUntilMs.set(other!.name, world.nowMs + 100);
-    void write().then(() => coordinator!.store!.flush());
+    void write().then(() => coordinator!.store!.flush(() => {}));
     await cluster.pass(50);
   }
   expect(writers).toContain(other!.name);

@@ -18,7 +18,7 @@ test('a directory that a restore replaces is set aside, and still has its writes
 
   const first = await openStore({ ...usual, dataDir, name: 'a', cluster });
   await first.put('early', 'kept');
-  await first.flush();
+  await first.flush(() => {});
   const at = new Date();
   await expect.poll(() => Date.now()).toBeGreaterThan(at.getTime() + 1);
   await first.put('late', 'lost');

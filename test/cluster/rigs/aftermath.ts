@@ -23,7 +23,7 @@ export async function checkAftermath(cluster: ClusterWorld, start: () => Replica
   await untilHealthy(cluster, store);
   await cluster.run(store.put('aftermath', 'kept', patient));
   if (cluster.record === undefined) return;
-  await cluster.run(store.flush(patient));
+  await cluster.run(store.flush(() => {}, patient));
   cluster.kill(heir);
   if (cluster.record.lease === undefined) await cluster.run(cluster.restore());
   const restored = await cluster.run(start().opened);

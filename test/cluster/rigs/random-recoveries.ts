@@ -193,14 +193,16 @@ class Run {
   }
 
   async #write({ name, store }: Replica, key: string): Promise<void> {
-    const before = this.#generation;
-    const revision = await store!.put(key, '', { timeoutMs: 3_000 });
-    const generation = Math.floor(Number(revision) / revisionsPerRestore);
-    if (generation < before)
-      this.violations.push(`${name} wrote to cluster ${generation} after ${before} had served`);
-    this.#generation = Math.max(this.#generation, generation);
-    if (this.#random.below(2) === 0) return;
-    await store!.flush({ timeoutMs: this.#pick([1_000, 20_000]) });
+    const write = async (): Promise<void> => {
+      const before = this.#generation;
+      const revision = await store!.put(key, '', { timeoutMs: 3_000 });
+      const generation = Math.floor(Number(revision) / revisionsPerRestore);
+      if (generation < before)
+        this.violations.push(`${name} wrote to cluster ${generation} after ${before} had served`);
+      this.#generation = Math.max(this.#generation, generation);
+    };
+    if (this.#random.below(2) === 0) return write();
+    await store!.flush(write, { timeoutMs: this.#pick([1_000, 20_000]) });
     this.#flushed.push(key);
   }
 

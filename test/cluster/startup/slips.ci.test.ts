@@ -57,7 +57,7 @@ async function attempt(cluster: ClusterWorld, name: string, options: ReplicaOpti
 
 /** Stops the last replica, and expects a new one to have every write. */
 async function expectWhole(cluster: ClusterWorld, last: Replica, writes: number): Promise<void> {
-  await cluster.run(last.store!.flush());
+  await cluster.run(last.store!.flush(() => {}));
   await cluster.run(cluster.stop(last));
   expect(await add(cluster, await one(cluster, last.options))).toBe(writes + 1);
 }
@@ -89,7 +89,7 @@ test('a slip in a deploy that is rolled back loses nothing, and leaves the backu
     }
     await cluster.run(cluster.stop(good));
     expect(await add(cluster, slipped)).toBe(++writes);
-    await cluster.run(slipped.store!.flush());
+    await cluster.run(slipped.store!.flush(() => {}));
     good = await one(cluster, { cluster: usual });
     await cluster.run(cluster.stop(slipped));
   }
@@ -114,7 +114,7 @@ describe('encryption keys', () => {
     const second = await one(cluster, withKeys(before));
     await cluster.run(cluster.stop(old));
     await add(cluster, fresh);
-    await cluster.run(fresh.store!.flush());
+    await cluster.run(fresh.store!.flush(() => {}));
     await cluster.run(cluster.stop(fresh));
     await expectWhole(cluster, second, 1);
 

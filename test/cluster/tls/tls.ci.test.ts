@@ -53,7 +53,7 @@ test.each([
     const recovering = (name: string) => ({ bucket: path(name), recover: 'auto', leaseMs: 2_000 });
     const first = await open('first', '', { ...own, cluster: recovering('live') });
     await first.counter('n').add();
-    await first.flush();
+    await first.flush(() => {});
     const { bucket } = await openBucket(path('live'));
     const { bytes } = (await bucket.get(recordKey))!;
     await first.close();

@@ -25,3 +25,19 @@ test('writes nothing if its signal has fired', async () => {
 test('rejects a promise, whose writes it would not cover', async () => {
   await expect(open().flush(Promise.resolve() as never)).rejects.toThrow('not a promise');
 });
+
+test('needs no callback only in a running handler of the same store', async () => {
+  const [store, other] = [open(), open()];
+  const needsCallback = { code: 'invalid-config', message: expect.stringContaining('callback') };
+  await expect(store.flush()).rejects.toMatchObject(needsCallback);
+  const ended = Promise.withResolvers<void>();
+  let late: Promise<void> | undefined;
+  await store.once('setup', async () => {
+    await store.flush();
+    await other.once('inner', () => store.flush());
+    await expect(other.flush()).rejects.toMatchObject(needsCallback);
+    late = ended.promise.then(() => store.flush());
+  });
+  ended.resolve();
+  await expect(late).rejects.toMatchObject(needsCallback);
+});

@@ -42,7 +42,7 @@ const classes = {
       schedule: (store) => store.schedule('s', '* * * * *', nothing),
       runSchedule: (store) => store.runSchedule('s'),
       deleteSchedule: (store) => store.deleteSchedule('s'),
-      flush: (store) => store.flush(),
+      flush: (store) => store.flush(() => {}),
     },
     reads: {
       setting: (store) => store.setting('s', json(), { initial: 1 }),

@@ -9,7 +9,6 @@ import { sleep } from '../../../ports/sleep.ts';
 import type { AttemptLimits, Backend } from '../backend.ts';
 import { aborted, Deadline, type Limits, storeClosed } from './deadline.ts';
 import { hasCode, isQuorateError, isTransient, withOutcome } from './failures.ts';
-import { UnflushedWrites } from './unflushed-writes.ts';
 
 /** Background work that must not stop silently. */
 export interface Supervised {
@@ -33,7 +32,6 @@ export function backoffMs(failures: number, random: Random): number {
 export class RetryingClient {
   /** The highest revision that a native call has returned. */
   seenRevision = 0;
-  readonly unflushed = new UnflushedWrites();
   readonly backend: Backend;
   /** The default timeout of calls. */
   readonly timeoutMs: number;

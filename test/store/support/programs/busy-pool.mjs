@@ -30,7 +30,7 @@ if (scenario === 'busy') {
   await store.lock('import', async () => {
     for (let count = 0; count < 24; count++) await store.put(`key/${count}`, value);
   });
-  await store.flush();
+  await store.flush(() => {});
   await store.close();
   console.log(`closed while blocked: ${isBlocked}`);
   fs.openSync(pipe, 'w');
