@@ -54,7 +54,6 @@ const unsuitable = [
   'test/store/queues/second-package-copy.test.ts',
   'test/store/recovery/outages.test.ts',
   'test/store/workflows/event-copies.test.ts',
-  'test/store/workflows/event-copy-limits.test.ts',
 ];
 const isQuickTest = (/** @type {string} */ file) =>
   isTest(file) && !/\.(ci|release|soak)\./.test(file);

@@ -1,5 +1,5 @@
 /**
- * What each release added to the log and the wire, by name. Code asks `has('kept-events')` of its view,
+ * What each release added to the log and the wire, by name. Code asks `has('rescheduling')` of its view,
  * engine or cluster, and never for a release, so that a check says what it protects.
  *
  * Only a release's level is stored and sent (`features.ts`), so a name can be changed freely. Moving one
@@ -7,21 +7,14 @@
  */
 import { hasRelease, type Release } from './features.ts';
 
-const behavioursByRelease = {
-  'release-0.2': ['commands-known', 'plain-values-kept'],
-  'release-0.3': ['store-commands'],
+/** Active wherever this release serves. Only the code that replays their logs may ask for them. */
+export const oldBehaviours = {
+  'release-0.2': ['commands-known'],
   'release-0.4': [
-    // Members
-    'assigned-voters',
-    'downtime',
-    'member-checks',
-    'shared-log-retention',
     // Batches of store commands
     'bounded-overdraft',
     'bounded-texts',
     'guarded-batches',
-    'pipelined-batches',
-    'shared-polls',
     'work-budget',
     // Keys, limits and topics
     'full-writes',
@@ -50,10 +43,6 @@ const behavioursByRelease = {
     'workflows',
   ],
   'release-0.5': [
-    // Members
-    'bucket-relay',
-    'flushes',
-    'upgraded-record',
     // Limits and queues
     'crash-trials',
     'extended-claims',
@@ -70,7 +59,6 @@ const behavioursByRelease = {
     'run-endings',
   ],
   'release-0.6': [
-    'channels',
     // Queues
     'incarnations',
     'item-traits',
@@ -82,16 +70,9 @@ const behavioursByRelease = {
     // Workflows
     'doubtful-steps',
     'failed-branches',
-    'restarted-deadlines',
     'wake-batches',
   ],
   'release-0.7': [
-    // Members
-    'channel-hand-over',
-    'command-offers',
-    'logged-hashes',
-    'passive-groups',
-    'reported-recovery-mode',
     // Queues and workflows
     'kept-events',
     'spared-items',
@@ -99,25 +80,41 @@ const behavioursByRelease = {
     'versioned-hooks',
     'waiting-for-newer-code',
   ],
+} as const;
+
+const behaviours = {
   'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
   'release-0.9': [],
-} as const satisfies Record<Release, readonly string[]>;
+} as const satisfies Partial<Record<Release, readonly string[]>>;
 
 /** A command, rule, message or format that members use only once its release is active. */
-export type Behaviour = (typeof behavioursByRelease)[Release][number];
+export type Behaviour = (typeof behaviours)[keyof typeof behaviours][number];
 
-const releaseByBehaviour: ReadonlyMap<Behaviour, Release> = new Map(
-  Object.entries(behavioursByRelease).flatMap(([release, behaviours]) =>
-    behaviours.map((behaviour) => [behaviour, release as Release] as const),
+/** A behaviour of the minimum level or before. */
+export type OldBehaviour = (typeof oldBehaviours)[keyof typeof oldBehaviours][number];
+
+/** What a rule may ask for, because it also applies the entries of old releases. */
+export type RuleBehaviour = Behaviour | OldBehaviour;
+
+const releaseByBehaviour: ReadonlyMap<RuleBehaviour, Release> = new Map(
+  Object.entries({ ...oldBehaviours, ...behaviours }).flatMap(([release, added]) =>
+    added.map((behaviour) => [behaviour, release as Release] as const),
   ),
 );
 
+const names: ReadonlySet<string | undefined> = new Set(Object.values(behaviours).flat());
+
+/** Whether a cluster that serves may still lack what a rule needs. */
+export function isBehaviour(name: string | undefined): name is Behaviour {
+  return names.has(name);
+}
+
 /** The release that added the behaviour. */
-export function releaseOf(behaviour: Behaviour): Release {
+export function releaseOf(behaviour: RuleBehaviour): Release {
   return releaseByBehaviour.get(behaviour)!;
 }
 
 /** Whether the feature names include those of the behaviour's release. */
-export function hasBehaviour(features: ReadonlySet<string>, behaviour: Behaviour): boolean {
+export function hasBehaviour(features: ReadonlySet<string>, behaviour: RuleBehaviour): boolean {
   return hasRelease(features, releaseOf(behaviour));
 }

@@ -18,7 +18,7 @@ ${operatorUsage}
             quorate finalize --member 127.0.0.1:7001 --secret-file secret.txt
             quorate finalize --release --bucket s3://my-bucket/shop`;
 
-/** Runs the command. Throws `native-store-required` on plain etcd, or while a member runs an older release. */
+/** Runs the command. Throws `native-store-required` on plain etcd, and `version-mismatch` while a member runs an older release. */
 export function finalizeCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, { release: 'switch' }, async (operator, { flags, positionals }) => {
     // An address without its flag would irreversibly finalize the default cluster instead.

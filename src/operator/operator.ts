@@ -24,7 +24,7 @@ import { RemoteOperation } from './remote-operation.ts';
 export interface Operator extends Omit<Operation, 'close' | 'transact' | 'managed'> {
   /** Checks whether the cluster accepts writes, without changing any key. */
   health(): Promise<ClusterHealth>;
-  /** Which prefixes, queues and topics use the most space. Undefined on plain etcd, and before 0.6. */
+  /** Which prefixes, queues and topics use the most space. Undefined on plain etcd. */
   space(): Promise<SpaceUsage | undefined>;
   /** The cluster's store. Embedded members have one only if they were opened with `openStore()`. */
   readonly store: Store;

@@ -3,7 +3,7 @@
  * events of a write, a transaction or a handler's `writes`.
  */
 
-import type { Behaviour } from '../base/behaviours.ts';
+import type { RuleBehaviour } from '../base/behaviours.ts';
 import { clearExpiry } from './key-expiry.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
 import {
@@ -37,7 +37,7 @@ export const changesShape = is.object({
 export type Changes = is.Infer<typeof changesShape>;
 
 /** The cluster feature that these changes require, for the `needs` of a store operation. */
-export function featureOfChanges(changes: Changes | undefined): Behaviour | undefined {
+export function featureOfChanges(changes: Changes | undefined): RuleBehaviour | undefined {
   if (featureOfTraits(changes?.pushes) !== undefined) return 'item-traits';
   if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'full-writes';
   return changes?.pushes?.some(featureOfPush) ? 'push-options' : undefined;

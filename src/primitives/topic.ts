@@ -46,7 +46,7 @@ export interface TopicPage {
   readonly mark: string | undefined;
   /** Whether the topic has no further messages. */
   readonly isEnd: boolean;
-  /** The latest publisher's retention. Only with messages, and older members omit it. */
+  /** The latest publisher's retention. Only with messages. */
   readonly retention?: TopicState['retention'];
 }
 

@@ -5,7 +5,7 @@
  * A rule validates first and changes afterwards: records are not rolled back when it throws.
  */
 
-import type { Behaviour } from '../base/behaviours.ts';
+import type { RuleBehaviour } from '../base/behaviours.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import type { ByteString } from './byte-string.ts';
@@ -31,7 +31,7 @@ interface CommonView {
    * Whether a behaviour is active for this command. Always true where nothing is logged: in
    * queries, and on plain etcd.
    */
-  has(behaviour: Behaviour): boolean;
+  has(behaviour: RuleBehaviour): boolean;
   /** @throws QuorateError `access-denied` */
   authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
   /** @throws QuorateError `lease-not-found`, `access-denied` */
@@ -139,9 +139,9 @@ export interface Rule<Args, Result, Response = Result> {
   readonly name: string;
   readonly args: Shape<Args>;
   /** The behaviour that introduced this name. `always` is only for those of the first native store. */
-  readonly since: Behaviour | 'always';
+  readonly since: RuleBehaviour | 'always';
   /** The newest behaviour that these arguments require, if older releases would reject them. */
-  needs?(args: Args): Behaviour | undefined;
+  needs?(args: Args): RuleBehaviour | undefined;
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
   /**

@@ -16,7 +16,6 @@ import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { keyBytes } from './backends/key-layout.ts';
 import type { StoreOptions } from './backends/store-options.ts';
 import { Channel } from './channels/channel.ts';
-import { CopyingExecutor } from './compat/copying-executor.ts';
 import { Counter } from './counters/counter.ts';
 import {
   type LimitAnswer,
@@ -94,13 +93,7 @@ export class Store extends Keyspace<string> {
     const { pendingBytesMax, strict } = options;
     checkNumber('pendingBytesMax', pendingBytesMax, { min: 1 });
     const given = { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict };
-    // Only the options of `openStore()` have it.
-    const { quotaBytes } = options as { quotaBytes?: number };
-    const core = new Core(
-      backend,
-      { ...given, leavesCluster: hasCluster(options) },
-      (core) => new CopyingExecutor(core, quotaBytes),
-    );
+    const core = new Core(backend, { ...given, leavesCluster: hasCluster(options) });
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
     this.#closed = new Promise((resolve) => {
@@ -520,7 +513,7 @@ export class Store extends Keyspace<string> {
    * cannot be undone: processes with the old library then get errors from counters, rate limits and
    * queues. New clusters start with native commands, and repeating the call does nothing.
    *
-   * @throws QuorateError `native-store-required` on plain etcd, or while a member runs an older release
+   * @throws QuorateError `native-store-required` on plain etcd
    */
   async finalize(options: CallOptions = {}): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();

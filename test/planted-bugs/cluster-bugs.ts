@@ -44,8 +44,8 @@ export const clusterBugs: readonly PlantedBug[] = [
   {
     ...bug('take over without winning the record', 1, {
       module: 'cluster/record/record-keeper',
-      find: 'const mayNameSole =',
-      replace: 'member.standInFor(evicted);\nconst mayNameSole =',
+      find: 'await this.update((found) => takenOver(',
+      replace: 'member.standInFor(evicted);\nawait this.update((found) => takenOver(',
     }),
     subject: 'parted pair',
   },

@@ -120,7 +120,6 @@ export const storeLayers: readonly string[] = [
   'schedules',
   'stored-schedules',
   'workflows',
-  'compat',
   'queues',
   'metrics',
   '.',

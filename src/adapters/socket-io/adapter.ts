@@ -51,7 +51,7 @@ interface AckRequest {
 }
 
 /**
- * A `fetchSockets()` request. Those of release 0.3 have no `publicKey`, and go to the base class.
+ * A `fetchSockets()` request. One without a `publicKey` goes to the base class.
  */
 interface ListRequest {
   readonly opts: { readonly rooms: string[]; readonly except: string[] };

@@ -25,7 +25,7 @@ export type Medium =
 interface Peer {
   readonly nsp: string;
   readonly seenMs: number;
-  /** The id under which the peer's server holds a key while it is alive. Absent in release 0.3. */
+  /** The id under which the peer's server holds a key while it is alive. */
   readonly server: string | undefined;
 }
 

@@ -3,6 +3,7 @@ import { backUp, lose } from '../../../test/cluster/unit/backups.ts';
 import { entryOf } from '../../../test/cluster/unit/fake-member.ts';
 import { positionOf, Remote } from '../../../test/cluster/unit/remote.ts';
 import { cases, down, type Rig, recordOf, startMs, test } from '../../../test/cluster/unit/rig.ts';
+import { olderReleaseError } from '../../base/minimum-level.ts';
 import { Objects } from '../../member/archive/objects.ts';
 import { readSegment } from '../../member/archive/segment.ts';
 import type { ClusterRecord } from '../record/record.ts';
@@ -60,6 +61,16 @@ test('fences and restores a cluster whose lease it has watched expire', async (r
   expect(remote.sent[0]!.limits.timeoutMs).toBe(500);
   await rig.pass(1_000);
   rig.expectLog('error: the cluster of epoch 1 lost its quorum…Writes after… source=backup');
+});
+
+test('never replaces a cluster while a member of a release before 0.8 responds', async (rig) => {
+  const remote = await watching(rig);
+  remote.respond = () => {
+    throw olderReleaseError('member 2');
+  };
+  expect(await stateAfter(rig, 5_000)).toBe('running');
+  expect(rig.record?.lease?.isRevoked).toBeUndefined();
+  rig.expectLog('warn: …cannot recover the store yet: member 2 runs a Quorate release before 0.8');
 });
 
 const lasting = (durationMs: number) => ({ lease: { ...lease, durationMs } });

@@ -18,7 +18,8 @@ export const entryKinds = {
   denied: 4,
 } as const;
 
-export const statuses = { ok: 0, unknownSession: 1, olderMembers: 2 } as const;
+/** Never reuse a number: 2 is retired. */
+export const statuses = { ok: 0, unknownSession: 1 } as const;
 
 export interface Entry {
   readonly kind: number;

@@ -26,7 +26,7 @@ export interface DowntimeHost {
   readonly waitMs: number;
   voters(): readonly number[];
   isLeader(): boolean;
-  /** Whether the store runs native commands and every member supports counting downtime. */
+  /** Whether the store runs native commands. */
   isEnabled(): boolean;
   /** Cluster time, without downtime that has not been counted yet. */
   nowMs(): number;

@@ -3,9 +3,9 @@
  * and, on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
  */
 
-import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { featuresOf, type Release } from '../../base/features.ts';
+import { featuresOf, latestRelease, minimumLevel, type Release } from '../../base/features.ts';
+import { lowLevelError } from '../../base/minimum-level.ts';
 import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
@@ -65,11 +65,9 @@ const noOptions: CallOptions = { caller: undefined, signal: undefined, timeoutMs
 const distantTickMs = 60_000;
 const retryMs = 250;
 /**
- * The members of a new cluster agree on their features a moment after the first election. A store
- * that is used before then keeps using etcd transactions instead of native commands, so the first
- * call waits. A slow member can delay the agreement, so it waits until `afterStartMs` after the
- * start, unless some member runs an old release. The wait must end well within the timeout of a
- * first call.
+ * A cluster gets its level a moment after the first election, so a status request waits for that. A
+ * slow member of a new cluster can delay the latest level, for which the first call waits until
+ * `afterStartMs` after the start. The wait must end well within the timeout of a first call.
  */
 const featureWait = { times: 60, eachMs: 25, afterStartMs: 4_000 };
 
@@ -168,7 +166,6 @@ export class StoreService {
     if (batch.length > this.#host.requestBytesMax)
       throw tooLarge(batch.length, this.#host.requestBytesMax);
     // Native commands are off; the client may have seen them on a cluster that was since replaced.
-    // Rejecting here also keeps the entry from members that do not know store commands.
     if (machine.store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
     this.#ledSinceRevision ??= machine.model.revision;
     const applied = await this.#propose('commands', options, batch);
@@ -252,25 +249,17 @@ export class StoreService {
   async #status(action: 'activate' | 'finalize', options: CallOptions): Promise<Uint8Array> {
     const host = this.#host;
     const { store, rules } = host.machine;
-    const isSupported = (): boolean => host.supports(releaseOf('store-commands'));
     await host.readIndex(options);
     this.#checkReadable();
     rules.checkUser(options.caller);
+    await this.#awaitLevel();
     if (store.format === undefined && (action === 'finalize' || store.isUnused)) {
-      for (
-        let left = featureWait.times;
-        (left > 0 || this.#expectsFeatures) && !isSupported();
-        left--
-      ) {
-        await sleep(host.clock, featureWait.eachMs);
-        this.#checkReadable();
-      }
-      if (isSupported()) await this.#propose(action, options);
+      await this.#propose(action, options);
       this.#checkReadable();
     }
     const { format } = store;
     const status: Status = {
-      mode: format !== undefined ? 'native' : isSupported() ? 'finalizable' : 'upgrading',
+      mode: format === undefined ? 'finalizable' : 'native',
       nowMs: this.#time.nowMs,
       clockSinceRevision: this.#ledSinceRevision ?? host.machine.model.revision,
       requestBytesMax: host.requestBytesMax,
@@ -284,10 +273,23 @@ export class StoreService {
     return encodeResponse(status);
   }
 
-  get #expectsFeatures(): boolean {
+  /** @throws QuorateError `no-leader` below the minimum level, so that the caller's calls go on waiting */
+  async #awaitLevel(): Promise<void> {
     const host = this.#host;
+    const isLow = (): boolean => !host.supports(minimumLevel);
+    for (let left = featureWait.times; (left > 0 && isLow()) || this.#expectsLatest; left--) {
+      await sleep(host.clock, featureWait.eachMs);
+      this.#checkReadable();
+    }
+    if (isLow()) throw new QuorateError('no-leader', lowLevelError().message);
+  }
+
+  get #expectsLatest(): boolean {
+    const host = this.#host;
+    const { store } = host.machine;
+    if (store.format !== undefined || !store.isUnused || host.supports(latestRelease)) return false;
     const isStarting = host.clock.monotonicMs() - this.#startedMs < featureWait.afterStartMs;
-    return isStarting && !host.isRuledOut(releaseOf('store-commands'));
+    return isStarting && !host.isRuledOut(latestRelease);
   }
 
   #propose(action: StoreCommand['action'], options: CallOptions, batch: Uint8Array = noBatch) {

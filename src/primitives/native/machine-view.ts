@@ -1,6 +1,6 @@
 /** The transactional view over the state machine's keys and records. One instance serves all calls. */
 
-import { type Behaviour, hasBehaviour } from '../../base/behaviours.ts';
+import { hasBehaviour, type RuleBehaviour } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Features, noFeatures } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
@@ -105,7 +105,7 @@ export class MachineView implements NativeView {
     this.budget.charge(bytes);
   }
 
-  has(behaviour: Behaviour): boolean {
+  has(behaviour: RuleBehaviour): boolean {
     return hasBehaviour(this.features, behaviour);
   }
 

@@ -16,12 +16,12 @@ export const messageKinds = {
   commands: 3,
   queries: 4,
   poll: 5,
-  /** Many waits in one long poll (see wait-protocol.ts). Needs release 0.4. */
+  /** Many waits in one long poll (see wait-protocol.ts). */
   waits: 6,
-  /** See kv/channels/protocol.ts. They need every member to run release 0.6. */
+  /** See kv/channels/protocol.ts. */
   channelSend: 7,
   channelPoll: 8,
-  /** What uses the space. Members before release 0.6 reject it. */
+  /** What uses the space. */
   usage: 9,
 } as const;
 
@@ -132,16 +132,13 @@ export interface Response {
 }
 
 export interface Status {
-  /**
-   * `upgrading`: a member lacks native commands. `finalizable`: all members support them, but they
-   * stay off until `finalize()` is called, because clients of an older release may exist.
-   */
-  readonly mode: 'upgrading' | 'finalizable' | 'native';
+  /** `finalizable`: native commands stay off until `finalize()` converts the data of release 0.2. */
+  readonly mode: 'finalizable' | 'native';
   readonly nowMs: number;
-  /** The writes after this revision were timed by the clock that gave `nowMs`. Absent before release 0.7. */
+  /** The writes after this revision were timed by the clock that gave `nowMs`. */
   readonly clockSinceRevision?: number;
   readonly requestBytesMax: number;
-  /** The features that every member supports. Release 0.3 does not report them. */
+  /** The features that every member supports. */
   readonly features?: readonly string[];
   /** Existing data is still being converted. */
   readonly migrating: boolean;

@@ -4,7 +4,7 @@
  * stored.
  */
 
-import type { Behaviour } from '../../base/behaviours.ts';
+import type { RuleBehaviour } from '../../base/behaviours.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError } from './item-texts.ts';
@@ -36,7 +36,11 @@ export const policyShape = is.object({
 });
 export type RetryPolicy = is.Infer<typeof policyShape>;
 
-export function featureOfPolicy({ version, crashes, backoff }: RetryPolicy): Behaviour | undefined {
+export function featureOfPolicy({
+  version,
+  crashes,
+  backoff,
+}: RetryPolicy): RuleBehaviour | undefined {
   return (version ?? crashes ?? backoff) === undefined ? undefined : 'retry-policies';
 }
 

@@ -1,5 +1,5 @@
 /** Adds an item to a queue, as one of the changes of a write. */
-import type { Behaviour } from '../../base/behaviours.ts';
+import type { RuleBehaviour } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
@@ -32,7 +32,7 @@ export const pushShape = is.object({
 });
 export type Push = is.Infer<typeof pushShape>;
 
-export function featureOfPush(item: Push): Behaviour | undefined {
+export function featureOfPush(item: Push): RuleBehaviour | undefined {
   const { ifExists, attemptsMax } = item;
   if (ifExists === 'replace-finished' || traitsOf(item) !== undefined) return 'item-traits';
   return ifExists === undefined && attemptsMax === undefined ? undefined : 'push-options';
@@ -146,6 +146,6 @@ function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
 }
 
 /** For the commands that are newer than every other option of a push. */
-export function featureOfTraits(pushes: readonly Push[] | undefined): Behaviour | undefined {
+export function featureOfTraits(pushes: readonly Push[] | undefined): RuleBehaviour | undefined {
   return pushes?.some((each) => featureOfPush(each) === 'item-traits') ? 'item-traits' : undefined;
 }

@@ -36,11 +36,11 @@ import {
 export type { Step, StepRef } from './step-record.ts';
 
 /** How many steps, and how many characters of JSON, one item may record. */
-export function journalLimits(cluster: Pick<View, 'has'>): { steps: number; size: number } {
-  return cluster.has('long-journals') ? limits : releasedLimits;
+export function journalLimits(view: Pick<View, 'has'>): { steps: number; size: number } {
+  return view.has('long-journals') ? currentLimits : releasedLimits;
 }
 export const journalSizeMax = 32 * 2 ** 20;
-const limits = { steps: 10_000, size: journalSizeMax };
+export const currentLimits = { steps: 10_000, size: journalSizeMax };
 export const releasedLimits = { steps: 1_000, size: 2 * 2 ** 20 };
 /** For the events that no wait has taken yet. They stay in the head. */
 export const eventsMax = 1_000;

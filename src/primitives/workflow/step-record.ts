@@ -1,5 +1,5 @@
 /** What an item's journal records about one call of its handler. The stored layout must stay compatible. */
-import type { Behaviour } from '../../base/behaviours.ts';
+import type { RuleBehaviour } from '../../base/behaviours.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 
@@ -131,7 +131,7 @@ export function labelOf({ name, branch }: StepRef): string {
   return branch === undefined ? name : `${branch}/${name}`;
 }
 
-export function featureOfRef({ branch, beside }: StepRef): Behaviour | undefined {
+export function featureOfRef({ branch, beside }: StepRef): RuleBehaviour | undefined {
   return (branch ?? beside) === undefined ? undefined : 'branches';
 }
 

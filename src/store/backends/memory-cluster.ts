@@ -26,7 +26,7 @@ export class MemoryCluster {
   readonly hub: WatchHub;
   readonly channels: ChannelHub;
   readonly service: StoreService;
-  /** Tests remove features to apply commands as an older release does. */
+  /** Tests remove features to run at a lower level. */
   features: Features = allFeatures;
   readonly #leases = new Map<bigint, Cancel>();
   #lastLease = 0n;

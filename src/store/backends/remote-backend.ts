@@ -15,8 +15,7 @@ import {
   type ClusterStatus,
   operatorRequestKinds,
 } from '../../member/cluster/operator-calls.ts';
-import { isForChannels, messageKinds } from '../../primitives/native/protocol.ts';
-import { nativeRequired } from '../../primitives/view.ts';
+import { messageKinds } from '../../primitives/native/protocol.ts';
 import {
   type AttemptLimits,
   Backend,
@@ -58,7 +57,7 @@ export class RemoteBackend extends Backend {
       clock,
       random,
       closed: this.#closed,
-      send: (kind, request, limits) => this.#send(kind, request, limits),
+      send: (request, limits) => this.#send('watches', request, limits),
     });
   }
 
@@ -78,14 +77,8 @@ export class RemoteBackend extends Backend {
     return parseJson(new TextDecoder().decode(answer)) as ClusterStatus;
   }
 
-  async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
-    try {
-      return await this.#send('native', request, limits);
-    } catch (error) {
-      // Members of release 0.2 do not know this request. Channels explain their own, later minimum.
-      const isUnknown = hasCode(error, 'malformed-message') && !error.maybeApplied;
-      throw isUnknown && !isForChannels(request) ? nativeRequired('native commands') : error;
-    }
+  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    return this.#send('native', request, limits);
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
@@ -131,10 +124,7 @@ export class RemoteBackend extends Backend {
         canWait,
       );
     } catch (error) {
-      if (hasCode(error, 'unknown-command')) return false;
-      if (!hasCode(error, 'malformed-message')) return rethrowLost(error);
-      const text = 'flush() needs release 0.5, which the member in use does not run: upgrade it';
-      throw new QuorateError('version-mismatch', text, { cause: error });
+      return hasCode(error, 'unknown-command') ? false : rethrowLost(error);
     }
   }
 
@@ -168,7 +158,6 @@ const lanes: Readonly<Record<RequestKind, Lane>> = {
   grantLease: 'lease',
   keepLease: 'lease',
   revokeLease: 'lease',
-  changes: 'poll',
   native: 'batch',
   watches: 'batch',
 };

@@ -1,5 +1,5 @@
 /** The watches of a store that connects to embedded members. They share one long poll. */
-import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import { fromBinary } from '@bufbuild/protobuf';
 import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
@@ -9,7 +9,6 @@ import type { KeyEvent } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
 import type { AttemptLimits, BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
-import { hasCode } from './calls/failures.ts';
 import { WaitMultiplexer } from './calls/wait-multiplexer.ts';
 import { eventResult } from './etcd/etcd-messages.ts';
 import { quietMsMax, type WatchPosition } from './served-watches.ts';
@@ -18,22 +17,15 @@ export interface RemoteWatchesInit {
   readonly clock: Clock;
   readonly random: Random;
   readonly closed: CancelSignal;
-  send(
-    kind: 'changes' | 'watches',
-    request: Uint8Array,
-    limits: AttemptLimits,
-  ): Promise<Uint8Array>;
+  send(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
 }
 
 interface Changes {
   readonly events: readonly KeyEvent[];
   readonly revision: number;
   readonly clusterId: bigint;
-  /**
-   * Identifies the member's history. A new value means that it may have been restored. Undefined if
-   * a restore cannot be ruled out.
-   */
-  readonly source: string | undefined;
+  /** Identifies the member's history. A new value means that it may have been restored. */
+  readonly source: string;
   readonly isBehind: boolean;
 }
 
@@ -44,27 +36,14 @@ interface Polled {
   readonly error?: unknown;
 }
 
-/** The timeout of a poll for changes. Members normally respond within about a second. */
-const changesMsMax = 10_000;
-const changesLateMs = 1_250;
-/**
- * After meeting a member of release 0.3 or earlier, which cannot share a poll between watches, each
- * watch polls separately for this long.
- */
-const singlePollsForMs = 60_000;
-
 export class RemoteWatches {
-  readonly #init: RemoteWatchesInit;
   readonly #waits: WaitMultiplexer<WatchPosition>;
-  #singlePollsUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(init: RemoteWatchesInit) {
-    this.#init = init;
     this.#waits = new WaitMultiplexer({
       ...init,
       waitMs: quietMsMax,
       reportsProgress: true,
-      send: (request, limits) => init.send('watches', request, limits),
     });
   }
 
@@ -77,8 +56,8 @@ export class RemoteWatches {
       const deliver = (changes: Changes): boolean => {
         // The client reconnects transparently, so these fields are the only evidence of a restart.
         const { source, clusterId, isBehind, events, revision } = changes;
-        const hasMoved = previous !== undefined && (!source || source !== previous.source);
-        previous = { clusterId, source: source ?? previous?.source };
+        const hasMoved = previous !== undefined && source !== previous.source;
+        previous = { clusterId, source };
         receiver.servedBy?.(clusterId, isBehind || hasMoved);
         startRevision = Math.max(startRevision, revision + 1);
         return receiver.received(events, startRevision - 1);
@@ -123,8 +102,6 @@ export class RemoteWatches {
     signal: CancelSignal,
     onQuiet: (changes: Changes) => void,
   ): Promise<Polled> {
-    const { clock } = this.#init;
-    if (clock.monotonicMs() < this.#singlePollsUntilMs) return this.#pollSingly(range, signal);
     const { key, rangeEnd, startRevision } = range;
     const subject = stringifyJson([latin1(key), latin1(rangeEnd), startRevision]);
     const onProgress = ({ revision, clusterId }: WatchPosition, source: string): void =>
@@ -136,37 +113,17 @@ export class RemoteWatches {
         isBehind: false,
       });
     const { session, result, isLost, error } = await this.#waits.wait(subject, signal, onProgress);
-    if (result !== undefined) return { changes: changesOf(result, () => session) };
-    const isUnsupported = isLost && hasCode(error, 'malformed-message');
-    if (isUnsupported) this.#singlePollsUntilMs = clock.monotonicMs() + singlePollsForMs;
-    return { isLost, error: isUnsupported ? undefined : error };
-  }
-
-  async #pollSingly(range: WatchedRange, signal: CancelSignal): Promise<Polled> {
-    const { clock, send } = this.#init;
-    const fields = { ...range, startRevision: BigInt(range.startRevision) };
-    const schema = pb.WatchCreateRequestSchema;
-    const request = toBinary(schema, create(schema, fields));
-    const sentMs = clock.monotonicMs();
-    const response = await send('changes', request, { signal, timeoutMs: changesMsMax });
-    const isLate = clock.monotonicMs() - sentMs > changesLateMs;
-    const changes = changesOf(response, (header) =>
-      isLate ? undefined : `${header?.memberId}/${header?.raftTerm}`,
-    );
-    return { changes };
+    return result === undefined ? { isLost, error } : { changes: changesOf(result, session) };
   }
 }
 
-function changesOf(
-  response: Uint8Array,
-  sourceOf: (header: pb.ResponseHeader | undefined) => string | undefined,
-): Changes {
+function changesOf(response: Uint8Array, source: string): Changes {
   const { header, events, canceled } = fromBinary(pb.WatchResponseSchema, response);
   return {
     events: events.map(eventResult),
     revision: Number(header?.revision),
     clusterId: header?.clusterId ?? 0n,
-    source: sourceOf(header),
+    source,
     isBehind: canceled,
   };
 }

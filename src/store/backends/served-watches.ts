@@ -1,6 +1,6 @@
 /**
- * Serves the watches of remote stores. Each watch long-polls for its next changes, in its own
- * request or multiplexed with others in a session.
+ * Serves the watches of remote stores. Each watch long-polls for its next changes, multiplexed
+ * with others in a session.
  */
 import { create, toBinary } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
@@ -33,15 +33,6 @@ export type WatchClock = Pick<Clock, 'after' | 'monotonicMs'>;
 export const quietMsMax = 1_000;
 const pageBytesMax = 2 ** 20;
 const subjectShape = is.tuple(is.byteString, is.byteString, is.count);
-
-/** One poll of a client of release 0.3 or earlier. On timeout, it returns the revision reached. */
-export function nextChanges(kv: Kv, clock: WatchClock, range: WatchedRange): Promise<Uint8Array> {
-  let wait: ChangesWait | undefined;
-  return new Promise<Uint8Array>((end, fail) => {
-    wait = new ChangesWait(kv, range, { hasCapacity: () => true, end, fail });
-    wait.endAfter(clock, quietMsMax);
-  }).finally(() => wait?.close());
-}
 
 /** The watches of one session. */
 export class WatchSource implements WaitSource {
@@ -82,10 +73,7 @@ export class WatchSource implements WaitSource {
 }
 
 class ChangesWait {
-  /**
-   * The watch starts beyond the store's revision, so the client should check for a restore. Clients
-   * of earlier releases ignore this.
-   */
+  /** The watch starts beyond the store's revision, so the client should check for a restore. */
   readonly isAhead: boolean;
   readonly #kv: Kv;
   readonly #sink: WaitSink;

@@ -4,24 +4,25 @@
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
+import { olderReleaseError } from '../../base/minimum-level.ts';
 import { exact, rangeRequest, txnRequest } from '../../etcd/convert/requests.ts';
 import { headerOf, rangeResponse, txnResponse } from '../../etcd/convert/responses.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Kv } from '../../kv/api.ts';
 import { WaitSessions } from '../../kv/store/wait-sessions.ts';
-import { nextChanges, quietMsMax, type WatchClock, WatchSource } from './served-watches.ts';
+import { quietMsMax, type WatchClock, WatchSource } from './served-watches.ts';
 
-/** Request kinds, sent as the first byte. */
+/** Request kinds, sent as the first byte. Never reuse one. */
 export const storeRequestKinds = {
   range: 0,
   transact: 1,
   grantLease: 2,
   keepLease: 3,
   revokeLease: 4,
-  changes: 5,
   native: 6,
   watches: 7,
 } as const;
+const retiredWatchKind = 5;
 
 /** Creates the handler that serves remote store clients from `kv`. */
 export function serveStoreCalls(
@@ -60,12 +61,10 @@ export function serveStoreCalls(
         await kv.leaseRevoke(fromBinary(pb.LeaseRevokeRequestSchema, bytes).ID);
         return new Uint8Array();
       }
-      case storeRequestKinds.changes: {
-        const { key, rangeEnd, startRevision } = fromBinary(pb.WatchCreateRequestSchema, bytes);
-        return nextChanges(kv, clock, { key, rangeEnd, startRevision: exact(startRevision) });
-      }
       case storeRequestKinds.watches:
         return watches.handle(bytes, { identity: '', openSource });
+      case retiredWatchKind:
+        throw olderReleaseError('the client');
     }
     throw new QuorateError('malformed-message', `unknown store request kind ${payload[0]}`);
   };

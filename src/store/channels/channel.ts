@@ -59,7 +59,7 @@ export class Channel<Value, Given = Value> {
    * Resolves when the leader has the message, or it was dropped. Neither proves that it was received.
    *
    * @throws QuorateError `request-too-large` above 1 MiB, `native-store-required` on plain etcd,
-   *   `version-mismatch` while a member runs 0.5 or older, `access-denied`, `timeout`, `aborted`, `closing`
+   *   `access-denied`, `timeout`, `aborted`, `closing`
    */
   async publish(value: Given, options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();

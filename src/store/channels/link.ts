@@ -186,7 +186,7 @@ export class Link {
     };
   }
 
-  /** Subscriptions outlast what an operator can fix, such as an older member. */
+  /** Subscriptions outlast what an operator can fix. */
   #refused(error: unknown): void {
     this.#rejectAll(error);
     for (const { subscriber } of this.#subscribers.values()) {

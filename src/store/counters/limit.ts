@@ -7,7 +7,6 @@ import { quotable } from '../../base/quoting.ts';
 import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireName } from '../backends/key-layout.ts';
-import { FieldReceiver, type StoreCall } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
@@ -73,15 +72,6 @@ const timeMsOf = (date: Date): number => date?.getTime?.() ?? Number.NaN;
 const msUntil = ({ clock }: Core, atMs: number): number =>
   wireDuration(Math.max(0, atMs - clock.wallMs()));
 
-class QuotaReceiver extends FieldReceiver<readonly [allowed: boolean, used: number], 'value'> {
-  readonly substitute: () => Pick<StoreCall, 'rule' | 'args'>;
-
-  constructor(substitute: QuotaReceiver['substitute']) {
-    super('value');
-    this.substitute = substitute;
-  }
-}
-
 /** Not async: with its frame, a pending call would use more heap than `pendingBytesMax` counts for it. */
 export function takeUntil(
   core: Core,
@@ -113,14 +103,7 @@ export function takeUntil(
     resetAt: new Date(resetAtMs),
     retryAfterMs: allowed ? 0 : msUntil(core, resetAtMs),
   });
-  // Until every member is upgraded, the store matches the window by the time that is left.
-  // Calls after its end share one more window.
-  const receiver = new QuotaReceiver(() => ({
-    rule: takeLimit,
-    args: [args[0], args[1], msUntil(core, resetAtMs) || skewMs, cost],
-  }));
-  core.executor.send(takeQuota, args, options, [], receiver);
-  return receiver.promise.then(answer);
+  return core.executor.runFor('value', takeQuota, args, options).then(answer);
 }
 
 function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {

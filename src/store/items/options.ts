@@ -136,7 +136,7 @@ export const pushOptionNames: NamesOf<PushOptions> = { ...writeOptionNames, ...i
 
 export interface QueueConfig {
   readonly policy: RetryPolicy;
-  /** The part of the policy that needs release 0.6. See `policyOf`. */
+  /** The part of the policy that needs native commands. See `policyOf`. */
   readonly newerPolicy: Pick<RetryPolicy, 'version' | 'crashes' | 'backoff'>;
   readonly jitter: number;
   readonly pushIds: PushIds | undefined;
@@ -233,14 +233,14 @@ export function checkRetryMs(retryMs: number): void {
 export function warnNotNative(queue: string, names: readonly string[]): void {
   for (const name of names) {
     warnOnce(
-      `the option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it needs Quorate members of 0.3 or newer, and a finalized store`,
+      `the option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it needs Quorate members, and a finalized store`,
     );
   }
 }
 
 export function warnUnsupported(queue: string, name: string): void {
   warnOnce(
-    `the option \`${name}\` of queue ${JSON.stringify(queue)} has no effect until every member runs Quorate 0.4 or newer, and the store is finalized`,
+    `the option \`${name}\` of queue ${JSON.stringify(queue)} has no effect: it needs Quorate members, and a finalized store`,
   );
 }
 

@@ -79,18 +79,16 @@ export function describePush(
   return { id, push };
 }
 
-/** Only `name` is harmless to drop. Without `strict`, plain etcd drops all of them, as release 0.5 did. */
+/** Only `name` is harmless to drop. Without `strict`, plain etcd drops all of them. */
 function addTraits(core: Core, queue: string, push: object, traits: Traits): void {
   const { cluster } = core.executor;
   for (const [name, value] of Object.entries(traits)) {
     if (value === undefined) continue;
-    if (cluster.has('item-traits') || (core.isStrict && name !== 'name'))
+    if (cluster.isNative || (core.isStrict && name !== 'name'))
       Object.assign(push, { [name]: value });
     else
       defineGetter(push, name, () =>
-        cluster.mode === undefined ||
-        (cluster.isNative && name !== 'name') ||
-        cluster.mayUse('item-traits', optionOf(queue, name))
+        cluster.mode === undefined || cluster.mayUse('native', optionOf(queue, name))
           ? value
           : undefined,
       );
@@ -107,7 +105,7 @@ function defineGetter(target: object, name: string, get: () => unknown): void {
  */
 function takesAttempts(core: Core, queue: string): boolean {
   const { cluster } = core.executor;
-  if (cluster.mode === undefined || cluster.has('push-options')) return true;
+  if (cluster.mode === undefined || cluster.isNative) return true;
   warnUnsupported(queue, 'attempts');
   return false;
 }

@@ -32,7 +32,7 @@ export function policyOf({ core, name, policy, newerPolicy }: QueueContext): Ret
   const { version, crashes, backoff } = newerPolicy;
   if ((version ?? crashes ?? backoff) === undefined) return policy;
   const usable = <Value>(option: string, value: Value) =>
-    value !== undefined && core.executor.cluster.mayUse('retry-policies', optionOf(name, option))
+    value !== undefined && core.executor.cluster.mayUse('native', optionOf(name, option))
       ? value
       : undefined;
   return {

@@ -5,7 +5,6 @@ import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { readOptions } from '../../base/lenient-options.ts';
-import { getter } from '../../base/prototypes.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
@@ -210,15 +209,7 @@ export class WriteBuffer {
     const changes: { -readonly [Name in keyof Changes]: Changes[Name] } = { puts, deletes, pushes };
     if (this.#messages.length > 0) changes.messages = this.#messages.map(({ message }) => message);
     if (this.#events.length > 0) changes.events = [...this.#events];
-    const ttls = [...this.#ttls];
-    // Use a getter, so that support for TTLs is checked when the call is sent. A store's first call
-    // is built before the cluster's features are known.
-    if (ttls.length > 0)
-      Object.defineProperty(
-        changes,
-        'ttls',
-        getter(() => this.#supported(ttls)),
-      );
+    if (this.#ttls.size > 0) changes.ttls = [...this.#ttls];
     if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
     return Promise.all(values).then((blobs) => ({ changes, blobs }));
   }
@@ -247,18 +238,6 @@ export class WriteBuffer {
     if (isStrict) throw wrongValue('ttlMs', ttlMs, `a number from 1 to ${durationMsMax}`);
     warnOnce(
       `invalid option \`ttlMs\` of a put is ignored: it must be a number from 1 to ${durationMsMax}`,
-    );
-    return undefined;
-  }
-
-  #supported(ttls: Changes['ttls']): Changes['ttls'] {
-    const core = this.#core;
-    const { cluster } = core.executor;
-    const ignoresTtls = !core.isStrict && cluster.isNative && !cluster.has('full-writes');
-    if (!ignoresTtls) return ttls;
-    warnOnce(
-      '`ttlMs` is ignored in writes and transactions until every member runs 0.4',
-      core.logger,
     );
     return undefined;
   }

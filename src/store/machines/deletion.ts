@@ -36,7 +36,7 @@ export async function deleteMachine(
   const prefix = prefixOf(name);
   const holding = fenceOf(options.holding);
   const limits = { signal: options.signal, timeoutMs: options.timeoutMs ?? undefined };
-  await core.executor.cluster.require('full-writes', 'machines', limits);
+  await core.executor.cluster.require('native', 'machines', limits);
   const key = prefix + controlFolder;
   await core.executor.run(
     deleteRange,

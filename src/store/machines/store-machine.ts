@@ -174,7 +174,7 @@ export class StoreMachine<
     });
     let handle: StoreMachine<Definition> | undefined;
     try {
-      await core.executor.cluster.require('full-writes', 'machines', limitsOf(deadline));
+      await core.executor.cluster.require('native', 'machines', limitsOf(deadline));
       // The load retries every error, so let this read report a missing permission.
       await currentHead(core, prefix, limitsOf(deadline));
       handle = new StoreMachine(core, name, definition);

@@ -45,8 +45,8 @@ export function reportFailure(host: StepHost, failed: Failed): Promise<unknown> 
     claim,
     policy: policyOf(context),
     ...describeFailure(err),
-    errorDetails: cluster.has('error-details') ? encodeDetails(err) : undefined,
-    ...(cluster.has('workflows') && { step, failure: recordFailure(err, isFatal) }),
+    errorDetails: cluster.isNative ? encodeDetails(err) : undefined,
+    ...(cluster.isNative && { step, failure: recordFailure(err, isFatal) }),
     permanent: skipsAttempts(failed),
     jitter: jitter * core.client.backend.random.fraction(),
   };

@@ -212,8 +212,7 @@ export class ItemAttempt implements StepHost {
       // The store completes it unless a worker has started it again. Otherwise it must run again.
       warnAbout(this.context, 'ioOutsideStep');
       await this.#report;
-      if (!isDone || !steps.records.isCurrent || !(await this.#complete(outcome, true)))
-        steps.state.continued();
+      if (!isDone || !(await this.#complete(outcome, true))) steps.state.continued();
       return;
     }
     this.#endHandler(isDone ? 'returned' : 'stopped');
@@ -290,7 +289,7 @@ export class ItemAttempt implements StepHost {
   extendClaim(timeoutMs: number): Promise<void> | undefined {
     const { core, policy } = this.context;
     const fits = timeoutMs <= policy.visibilityMs / 2 && this.#timer?.isEarly !== false;
-    if (fits || !core.executor.cluster.has('extended-claims')) return undefined;
+    if (fits || !core.executor.cluster.isNative) return undefined;
     this.#extension ??= new ClaimExtension(this.context, this.claim);
     if (this.#extension.covers(timeoutMs)) return void this.renewed();
     return this.#steps!.commands.request('extend the claim of a step', () =>
@@ -454,10 +453,7 @@ export class ItemAttempt implements StepHost {
   }
 
   #interruptedOrFailed(err: unknown): Promise<unknown> {
-    if (this.#isFatal && err instanceof MissingPatch)
-      return this.#owner.oldCode
-        .putBack(this, err, this.#steps!.records.frontier)
-        .then((error) => error && this.#fail(error));
+    if (this.#isFatal && err instanceof MissingPatch) return this.#owner.oldCode.putBack(this, err);
     if (!this.#owner.stopping || isPermanent(err)) return this.#fail(err);
     this.context.core.logger.info(
       { ...this.logFields, err },

@@ -38,8 +38,7 @@ export class StoredSettings {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.areStored =
-      context.settings === undefined && !context.workflow && !optionNeedingLevel(context);
+    this.areStored = context.settings === undefined && !context.workflow && !nativeOption(context);
   }
 
   store(limits: Limits): Promise<void> {
@@ -112,18 +111,13 @@ export class StoredSettings {
 
   async #send(limits: Limits): Promise<void> {
     const { core, name, queue, settings, areSettingsConverted, workflow } = this.#context;
-    const option = optionNeedingLevel(this.#context);
+    const option = nativeOption(this.#context);
     try {
       if (option !== undefined)
-        await core.executor.cluster.require(
-          option === 'backoff' ? 'retry-policies' : 'item-versions',
-          optionOf(name, option),
-          limits,
-        );
+        await core.executor.cluster.require('native', optionOf(name, option), limits);
     } catch (error) {
       // On plain etcd, the worker warns that it has no effect.
-      if (option !== 'backoff' || core.executor.cluster.isNative || !mayIgnore(core, error))
-        throw error;
+      if (option !== 'backoff' || !mayIgnore(core, error)) throw error;
     }
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
     if (settings === undefined) return;
@@ -136,7 +130,7 @@ export class StoredSettings {
   }
 }
 
-function optionNeedingLevel({ newerPolicy, settings }: QueueContext): string | undefined {
+function nativeOption({ newerPolicy, settings }: QueueContext): string | undefined {
   if (newerPolicy.version !== undefined) return 'version';
   if (settings?.versionTimeoutMs !== undefined) return 'versionTimeoutMs';
   return newerPolicy.backoff !== undefined ? 'backoff' : undefined;

@@ -38,7 +38,6 @@ const claimMax = 256;
 const isolationPollMs = 250;
 /** How often an idle worker asks whether it may run an item that is retried alone after a crash. */
 const turnPollMs = 2_000;
-const featureCheckMs = 10_000;
 
 export class Worker implements AttemptOwner {
   readonly context: QueueContext;
@@ -58,14 +57,10 @@ export class Worker implements AttemptOwner {
   readonly #scan: KeyScan;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   readonly #handlers = new Set<ItemAttempt>();
-  /**
-   * How strictly the running item must run alone, because it may have caused a crash. A cluster
-   * of release 0.5 or later enforces that itself.
-   */
+  /** How strictly the running item must run alone, because it may have caused a crash. */
   #isolation: number = isolations.none;
   /** How strictly the queue's next item must run alone, as one of `isolations`. */
   #needed: number = isolations.none;
-  #featureCheckAtMs: number;
   /** Ends the latest wait for an item. */
   #poll: CancelController | undefined;
   #session: Session | undefined;
@@ -84,7 +79,6 @@ export class Worker implements AttemptOwner {
     this.handler = handler;
     this.#concurrency = concurrency;
     this.abandonAfterMs = abandonAfterMs;
-    this.#featureCheckAtMs = context.core.clock.monotonicMs() + featureCheckMs;
     this.isDrainEnding = () =>
       isDrainEnding() || awaitedQueuesOf(context.core).pauses(context.queue);
     this.#quit = quit;
@@ -185,7 +179,10 @@ export class Worker implements AttemptOwner {
     const session =
       core.sessions.live ??
       (await core.client.retry({ signal: this.#quit }, () => core.sessions.current()));
-    if (this.#mayLackFeatures()) await this.#checkFeatures();
+    const { cluster } = core.executor;
+    // A claim's arguments depend on the mode, which a new store does not know yet.
+    if (cluster.mode === undefined)
+      await core.client.retry({ signal: this.#quit }, (limits) => cluster.check(limits));
     const queued = claimSlotsOf(core).acquire();
     if (queued !== undefined) await queued;
     const isStale = queued !== undefined && !session.alive;
@@ -227,26 +224,6 @@ export class Worker implements AttemptOwner {
     }
   }
 
-  #takesTurns(): boolean {
-    return this.context.core.executor.cluster.has('crash-isolation');
-  }
-
-  /**
-   * Whether to fetch the cluster's features. A new store does not know them yet, and one that
-   * started during an upgrade must notice when they become active.
-   */
-  #mayLackFeatures(): boolean {
-    const { clock, executor } = this.context.core;
-    if (!executor.cluster.isNative) return executor.cluster.mode === undefined;
-    return !executor.cluster.has('item-versions') && clock.monotonicMs() >= this.#featureCheckAtMs;
-  }
-
-  async #checkFeatures(): Promise<void> {
-    const { client, clock, executor } = this.context.core;
-    await client.retry({ signal: this.#quit }, (limits) => executor.cluster.check(limits));
-    this.#featureCheckAtMs = clock.monotonicMs() + featureCheckMs;
-  }
-
   /** Waits until a claim may succeed, while items that must run alone after a crash are queued. */
   async #nextTurn(isHeldBack: boolean): Promise<void> {
     const { core, queue } = this.context;
@@ -279,7 +256,7 @@ export class Worker implements AttemptOwner {
     const { core, queue, workflow } = this.context;
     const policy = policyOf(this.context);
     const fromMs = this.#scan.fromMs();
-    const isCurrent = this.#takesTurns() && core.executor.cluster.has('graceful-claims');
+    const { isNative } = core.executor.cluster;
     const args = {
       queue,
       lease: session.id,
@@ -287,11 +264,11 @@ export class Worker implements AttemptOwner {
       max: this.#freeSlots(),
       policy,
       isolation,
-      takesTurns: this.#takesTurns() || undefined,
-      longRunning: isCurrent ? this.#longRunning(session) : undefined,
+      takesTurns: isNative || undefined,
+      longRunning: isNative ? this.#longRunning(session) : undefined,
       // A new leader restarts the TTL of every session, so one TTL would not be enough.
       graceMs:
-        isCurrent && (workflow || policy.crashes) ? wireDuration(2 * core.sessionTtlMs) : undefined,
+        isNative && (workflow || policy.crashes) ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
     };
     const limits = { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY };
@@ -385,7 +362,7 @@ export class Worker implements AttemptOwner {
   /** Without a timeout, the report stays ahead of the next claim through an outage. */
   #reportLost({ id, claim }: ItemAttempt): void {
     const { core, name, queue } = this.context;
-    if (!core.executor.cluster.has('lost-claim-reports')) return;
+    if (!core.executor.cluster.isNative) return;
     const limits = { signal: this.#quit, timeoutMs: Number.POSITIVE_INFINITY };
     core.executor.run(reportLostClaim, { queue, claim }, limits).catch((err: unknown) => {
       core.logger.debug(

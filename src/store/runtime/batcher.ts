@@ -14,7 +14,6 @@
 
 import { type Behaviour, releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { windowedReleases } from '../../base/features.ts';
 import { numberJson, stringifyJson } from '../../base/json.ts';
 import { randomId } from '../../ports/random.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
@@ -31,7 +30,6 @@ import {
   sameCall,
   tooLarge,
 } from '../../primitives/native/protocol.ts';
-import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
 import { hasCode, isTransient, mayBeApplied } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
@@ -80,11 +78,6 @@ type Outcome = Received | { readonly header: undefined; readonly error: unknown 
  */
 const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
-/**
- * The most claims per batch without release 0.4, where responses are unbounded and a claim can
- * return megabytes.
- */
-const unguardedClaimsMax = 8;
 /** Each can return 14 MiB of items, and a member drops a connection that has 64 MiB queued. */
 const claimingPartsMax = 4;
 const attemptMsMax = 7_000;
@@ -190,7 +183,7 @@ export class Batcher {
     if (!(window.at(-1)!.isPart ? this.#fitsPart() : this.#isLightlyLoaded())) return false;
     if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
     if (!this.#writes) return true;
-    return cluster.has('pipelined-batches') && !cluster.isTimeStale && client.held === undefined;
+    return !cluster.isTimeStale && client.held === undefined;
   }
 
   #fitsPart(): boolean {
@@ -222,7 +215,8 @@ export class Batcher {
       if (!batch.isPipelined) return outcome;
       if (outcome.header.results?.length && !this.#isEarlyRead(batch)) return outcome;
     } catch (error) {
-      batch.isUnsure ||= this.#writes && (isAnswered || this.#leavesDoubt(error, batch));
+      batch.isUnsure ||=
+        this.#writes && (isAnswered || !(error instanceof QuorateError) || mayBeApplied(error));
       outcome = { header: undefined, error };
     }
     const at = this.#window.indexOf(batch);
@@ -248,7 +242,7 @@ export class Batcher {
     if (!isUnsure) this.#takeBack(0);
     if (!isUnsure && isTooLarge(error) && calls.length > 1) this.#callsMax = calls.length >> 1;
     else if (isRetryable) this.#init.pending.lastFailure = error;
-    // A rejected pipelined batch is sent again alone, because the cluster may lack pipelining.
+    // A pipelined batch may have been rejected for its predecessor, so it is sent again alone.
     else if (isUnsure || !isPipelined) this.#reject(batch, error);
     return isRetryable;
   }
@@ -270,14 +264,6 @@ export class Batcher {
   #send(request: Uint8Array): Promise<Uint8Array> {
     const { backend, closed } = this.#init.client;
     return backend.native(request, { signal: closed, timeoutMs: attemptMsMax });
-  }
-
-  /** Whether a batch that failed with this error may have been applied. */
-  #leavesDoubt(error: unknown, { calls }: Batch): boolean {
-    if (!(error instanceof QuorateError) || mayBeApplied(error)) return true;
-    // Release 0.3 reports an oversized response, after applying the batch, like an oversized
-    // request.
-    return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('guarded-batches');
   }
 
   #needsPreparation(): boolean {
@@ -304,7 +290,7 @@ export class Batcher {
       return false;
     }
     for (const call of waiting)
-      if (!this.#isSupported(call)) call.substituteOrReject(upgradeRequired(call.feature!));
+      if (!this.#isSupported(call)) call.reject(upgradeRequired(call.feature!));
     return true;
   }
 
@@ -334,13 +320,10 @@ export class Batcher {
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     const work = new BatchWork(this.#items);
-    const splits = this.#writes && cluster.has('pipelined-batches');
     let json = '';
-    let claimsLeft = cluster.has('guarded-batches') ? batchCallsMax : unguardedClaimsMax;
     for (let size = 0; calls.length < this.#callsMax && !work.isFull;) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
-      if (call.rule.name === claimItems.name && claimsLeft-- === 0) break;
       const part = encodeCall(call, calls.at(-1));
       if (part === undefined) continue;
       size += part.length;
@@ -348,8 +331,8 @@ export class Batcher {
       if (size > sizeMax && calls.length > 0) break;
       json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
-      if (splits) work.addWrite(call);
-      else if (!this.#writes && this.#readParts !== 'cut') work.addRead(call);
+      if (this.#writes) work.addWrite(call);
+      else if (this.#readParts !== 'cut') work.addRead(call);
       this.#queue.shift();
     }
     if (calls.length === 0) return undefined;
@@ -447,10 +430,7 @@ function isTooLarge(error: unknown): boolean {
 
 function upgradeRequired(behaviour: Behaviour): QuorateError {
   const release = releaseOf(behaviour);
-  const remedy = windowedReleases.includes(release)
-    ? levelRemedy
-    : 'upgrade every member, and keep each online until all have started';
-  const text = `this call needs the cluster feature "${release}", which is not active: ${remedy}`;
+  const text = `this call needs the cluster feature "${release}", which is not active: ${levelRemedy}`;
   return new QuorateError('native-store-required', text, { details: { feature: release } });
 }
 

@@ -2,7 +2,7 @@
  * Calls that wait for their result. All share one timer and one list, because a timer and two signal
  * listeners per call would cost more than the call itself.
  */
-import type { Behaviour } from '../../base/behaviours.ts';
+import { type Behaviour, isBehaviour } from '../../base/behaviours.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -27,8 +27,6 @@ export interface Reply<Value> {
 export interface Receiver<Value> {
   resolve(reply: Reply<Value>): void;
   reject(error: unknown): void;
-  /** What to run instead if a member lacks the call's feature. */
-  substitute?(): Pick<StoreCall, 'rule' | 'args'>;
 }
 
 /**
@@ -55,8 +53,8 @@ export class FieldReceiver<Value, Field extends keyof Reply<Value>> implements R
 }
 
 export class StoreCall {
-  rule: AnyRule;
-  args: unknown;
+  readonly rule: AnyRule;
+  readonly args: unknown;
   readonly blobs: readonly Uint8Array[];
   settled = false;
   /** Whether any attempt so far may have taken effect, or may still. */
@@ -87,14 +85,8 @@ export class StoreCall {
   /** The feature that every member must support before this call is sent. */
   get feature(): Behaviour | undefined {
     const { needs, since } = this.rule;
-    return needs?.(this.args) ?? (since === 'always' ? undefined : since);
-  }
-
-  /** Becomes its substitute, which keeps the call's place in the order. Without one, it rejects. */
-  substituteOrReject(error: unknown): void {
-    if (Object.hasOwn(this.#receiver, 'substitute'))
-      Object.assign(this, this.#receiver.substitute!());
-    else this.reject(error);
+    const needed = needs?.(this.args);
+    return isBehaviour(needed) ? needed : isBehaviour(since) ? since : undefined;
   }
 
   resolve(reply: Reply<unknown>): void {

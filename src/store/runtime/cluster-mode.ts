@@ -6,7 +6,14 @@
 
 import { type Behaviour, hasBehaviour, releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { latestRelease, noFeatures, releaseNumber } from '../../base/features.ts';
+import {
+  hasRelease,
+  latestRelease,
+  minimumLevel,
+  noFeatures,
+  releaseNumber,
+} from '../../base/features.ts';
+import { lowLevelError } from '../../base/minimum-level.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { rangeRequest, txnRequest } from '../../mvcc/make-request.ts';
 import {
@@ -39,8 +46,11 @@ const etcdOperationsMax = 128;
 /** What to do about an option that needs stored formats that wait for a rollback window. */
 export const levelRemedy = `upgrade every member to Quorate ${releaseNumber(latestRelease)}, and then wait for the rollback window to end, run \`quorate finalize --release\`, or set \`rollbackWindowMs: 0\``;
 
+/** What a call needs: a behaviour, or only native commands. */
+type Need = Behaviour | 'native';
+
 export class ClusterMode {
-  /** `etcd` also covers members of release 0.2. Undefined before the first response. */
+  /** Undefined before the first response. */
   mode: Status['mode'] | 'etcd' | undefined;
   /** The latest cluster time that the leader reported. */
   nowMs = 0;
@@ -93,8 +103,8 @@ export class ClusterMode {
    * Like {@link ClusterMode.has}, for an option that is harmless to ignore. It warns once if it is ignored.
    * @param subject names the option in the warning
    */
-  mayUse(behaviour: Behaviour, subject: string): boolean {
-    if (this.has(behaviour)) return true;
+  mayUse(need: Need, subject: string): boolean {
+    if (need === 'native' ? this.isNative : this.has(need)) return true;
     const why = this.isNative ? levelRemedy : 'it needs Quorate members, and a finalized store';
     warnOnce(`${subject} has no effect yet: ${why}`, this.#client.backend.logger);
     return false;
@@ -104,13 +114,14 @@ export class ClusterMode {
    * Like {@link ClusterMode.has}, but it asks the cluster before it rejects.
    * @throws QuorateError `native-store-required`, `timeout`, `aborted`, `closing`
    */
-  async require(behaviour: Behaviour, subject: string, limits: Limits): Promise<void> {
-    const isActive = (): boolean => this.isNative && hasBehaviour(this.#features, behaviour);
-    if (!isActive()) await this.#client.retry(limits, (attempt) => this.check(attempt));
-    if (isActive()) return;
-    if (!this.isNative) throw nativeRequired(subject);
+  async require(need: Need, subject: string, limits: Limits): Promise<void> {
+    const isMet = (): boolean =>
+      this.isNative && (need === 'native' || hasBehaviour(this.#features, need));
+    if (!isMet()) await this.#client.retry(limits, (attempt) => this.check(attempt));
+    if (isMet()) return;
+    if (!this.isNative || need === 'native') throw nativeRequired(subject);
     throw new QuorateError('native-store-required', `cannot use ${subject} yet: ${levelRemedy}`, {
-      details: { feature: releaseOf(behaviour) },
+      details: { feature: releaseOf(need) },
     });
   }
 
@@ -180,8 +191,7 @@ export class ClusterMode {
         throw withOutcome(error, maybeApplied);
       });
       if (status?.mode !== 'native') {
-        const text =
-          'cannot finalize the store: every member must be a Quorate member of this release, and must have been online since its upgrade';
+        const text = 'cannot finalize the store: every member must be a Quorate member';
         throw new QuorateError('native-store-required', text);
       }
       this.#learn(status);
@@ -209,14 +219,20 @@ export class ClusterMode {
   }
 
   async #request(kind: number, limits: AttemptLimits): Promise<Status | undefined> {
+    let status: Status;
     try {
-      return decodeMessage<Status>(
+      status = decodeMessage<Status>(
         await this.#client.backend.native(encodeMessage(kind, '{}'), limits),
       ).header;
     } catch (error) {
       if (hasCode(error, 'native-store-required')) return undefined;
       throw error;
     }
+    if (hasRelease(new Set(status.features), minimumLevel)) return status;
+    // A cluster that the previous release has just restored is below the level for a moment.
+    throw this.#features.size > 0
+      ? new QuorateError('no-leader', lowLevelError().message)
+      : lowLevelError();
   }
 
   /**

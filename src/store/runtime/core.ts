@@ -62,11 +62,7 @@ export class Core {
   /** The number of handlers that this instance abandoned, by queue. */
   readonly abandonedHandlers = new Map<string, number>();
 
-  constructor(
-    backend: Backend,
-    options: CoreOptions,
-    executorOf = (core: Core) => new Executor(core),
-  ) {
+  constructor(backend: Backend, options: CoreOptions) {
     const {
       instance,
       timeoutMs,
@@ -86,7 +82,7 @@ export class Core {
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
     this.keyDeliveries = new Lane(backend.clock);
     this.keyListings = new Lane(backend.clock);
-    this.executor = executorOf(this);
+    this.executor = new Executor(this);
     this.claimFlushes = new ClaimFlushes(this.client, this.executor.cluster);
     this.tasks = new TaskTracker(this.client, this.phase);
     this.phase.signal('ending').subscribe(() => this.keyDeliveries.flush());

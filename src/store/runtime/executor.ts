@@ -19,11 +19,7 @@ import { Polls } from './polls.ts';
 import type { SessionKeeper } from './session.ts';
 
 const noBlobs: readonly Uint8Array[] = [];
-const noReply: Reply<null> = { value: null, revision: 0, blobs: noBlobs, nowMs: 0 };
 const attemptMsMax = 7_000;
-
-/** Holds a command's place among the early calls. It resolves, without being sent, when its turn comes. */
-class Placeholder extends StoreCall {}
 
 export interface ExecutorInit {
   readonly client: RetryingClient;
@@ -59,7 +55,7 @@ export class Executor {
     this.#commands = new Batcher({ client, pending, cluster, fallBack }, 'commands');
     this.#queries = new Batcher({ client, pending, cluster, fallBack }, 'queries');
     this.#optimistic = new OptimisticExecutor({ client, pending, cluster, sessions, reroute });
-    this.#polls = new Polls(client, cluster, (rule, args, limits) => this.run(rule, args, limits));
+    this.#polls = new Polls(client);
   }
 
   /**
@@ -106,20 +102,6 @@ export class Executor {
     if (this.#pending.track(call, limits)) this.#route(call);
   }
 
-  /**
-   * Calls `proceed` with the call's deadline once the cluster's mode is known. What it sends at once
-   * keeps the place of this call among the others.
-   */
-  protected holdPlace(
-    { rule, args, blobs }: Pick<StoreCall, 'rule' | 'args' | 'blobs'>,
-    limits: Limits,
-    { proceed, reject }: { proceed(deadlineMs: number): void; reject(error: unknown): void },
-  ): void {
-    const resolve = (): void => proceed(place.deadlineMs);
-    const place = new Placeholder(rule, args, blobs, { resolve, reject });
-    if (this.#pending.track(place, limits)) this.#route(place);
-  }
-
   /** Enforces the limits of a call that its owner carries out. Returns false if it was rejected. */
   track(call: StoreCall, limits: Limits): boolean {
     return this.#pending.track(call, limits);
@@ -142,8 +124,7 @@ export class Executor {
     if (mode === undefined || this.#isConnecting) {
       this.#early.push(call);
       if (!this.#isConnecting) void this.#connect();
-    } else if (call instanceof Placeholder) call.resolve(noReply);
-    else if (mode !== 'native') this.#optimistic.add(call);
+    } else if (mode !== 'native') this.#optimistic.add(call);
     else if (call.rule.query) this.#queries.add(call);
     else this.#commands.add(call);
   }

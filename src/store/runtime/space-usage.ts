@@ -4,9 +4,9 @@ import { decodeMessage, encodeMessage, messageKinds } from '../../primitives/nat
 import type { AttemptLimits, Backend } from '../backends/backend.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 
-const unsupported = ['native-store-required', 'malformed-message', 'unknown-command'] as const;
+const unsupported = ['native-store-required', 'unknown-command'] as const;
 
-/** Resolves to undefined on plain etcd, on a member of 0.5 or older, and without a store. */
+/** Resolves to undefined on plain etcd, and without a store. */
 export async function spaceUsage(
   backend: Backend,
   limits: AttemptLimits,

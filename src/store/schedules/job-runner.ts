@@ -166,7 +166,7 @@ export class JobRunner {
     const { time, attempt } = running;
     const buffer = new WriteBuffer(this.#core, ownOperations);
     // Two manual runs can have the same time.
-    if (!running.manual && this.#core.executor.cluster.has('incarnations'))
+    if (!running.manual && this.#core.executor.cluster.isNative)
       buffer.origin = () => ({
         timeMs: Math.max(0, Date.parse(time)),
         path: ['schedule', name, time],

@@ -189,7 +189,7 @@ export class CacheState {
 
   async #connect(): Promise<void> {
     const { executor, logger } = this.#core;
-    await executor.cluster.require('channels', 'a shared cache', {});
+    await executor.cluster.require('native', 'a shared cache', {});
     await this.#counters.open();
     await this.peers.open();
     this.#isOpen = true;

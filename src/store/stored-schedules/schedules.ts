@@ -61,7 +61,7 @@ export class Schedules<Value, Given = Value> {
         'value-too-large',
         `the payload of a schedule has ${body.length} bytes, and may have ${payloadBytesMax}: store the rest in a key`,
       );
-    await core.executor.cluster.require('item-traits', 'stored schedules', { signal, timeoutMs });
+    await core.executor.cluster.require('native', 'stored schedules', { signal, timeoutMs });
     await this.#change(id, { signal, timeoutMs, holding }, (old, nowMs) => ({
       record: afterPut(old?.record, settings, nowMs),
       body,

@@ -1,7 +1,7 @@
 /** A subscriber's position in a topic, and the long polls that advance it. */
 
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import { followTopic, lastOffset, readTopic, type TopicPage } from '../../primitives/topic.ts';
+import { followTopic, lastOffset, type TopicPage } from '../../primitives/topic.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
@@ -21,15 +21,10 @@ const pollsOf = perStore(() => new Map<string, Poll>());
 /** Keeps a subscriber from spinning on a deposed leader. */
 const staleRetryMs = 100;
 
-/** Whether every member supports removing topics. Until then, it checks again in the background. */
-export function hasTopicRemoval(core: Core): boolean {
-  return core.executor.cluster.has('topic-removal');
-}
-
 export class TopicReader {
   /** The topic offset up to which messages have been read. */
   offset: number;
-  /** The topic's retention as of the last page, if the member reported it. */
+  /** The topic's retention as of the last page. */
   retention: TopicPage['retention'];
   readonly #core: Core;
   readonly #topic: string;
@@ -91,7 +86,6 @@ export class TopicReader {
     if (hasCode(error, 'native-store-required'))
       await executor.run(lastOffset, this.#topic, limits);
     else if (!hasCode(error, 'out-of-range') && !hasCode(error, 'subscriber-behind')) throw error;
-    if (!hasTopicRemoval(this.#core)) throw error;
     const page = await executor.run(followTopic, this.#args(), limits);
     if (page.value === null) await client.rest(staleRetryMs, this.#stop);
     return page;
@@ -112,7 +106,7 @@ export class TopicReader {
     };
     const poll: Poll = running.get(key) ?? {
       seenMs,
-      page: this.#send(unused).finally(forget),
+      page: this.#core.executor.poll(followTopic, this.#args(), unused).finally(forget),
       unused,
       readers: 0,
     };
@@ -127,14 +121,5 @@ export class TopicReader {
       };
       void poll.page.then(resolve, reject).finally(whenFired([this.#stop], leave));
     });
-  }
-
-  async #send(signal: CancelSignal): Promise<Page> {
-    const { executor } = this.#core;
-    const { topic, after } = this.#args();
-    if (hasTopicRemoval(this.#core)) return executor.poll(followTopic, this.#args(), signal);
-    const reply = await executor.poll(readTopic, { topic, after }, signal);
-    const value = reply.value === null ? null : { from: after, mark: undefined, isEnd: false };
-    return { ...reply, value };
   }
 }

@@ -2,7 +2,7 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { checkInteger, checkNumber, wireDuration } from '../../base/check-number.ts';
-import { QuorateError } from '../../base/errors.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { lastOffset, publish } from '../../primitives/topic.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
@@ -22,7 +22,7 @@ import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { type Retention, retentionOf } from '../runtime/retention.ts';
 import { pacingOf } from './pacing.ts';
 import { type Page, ReadAhead } from './read-ahead.ts';
-import { hasTopicRemoval, TopicReader } from './topic-reader.ts';
+import { TopicReader } from './topic-reader.ts';
 
 /** Options of a topic. */
 export interface TopicOptions {
@@ -119,10 +119,12 @@ export class Topic<Value, Given = Value> {
   /** @internal Publishes a message that is already encoded. */
   append(body: Uint8Array, limits: Limits): Promise<number> {
     const core = this.#core;
-    const args = { topic: this.#topic, retention: this.#retention };
-    const removeAfterMs = this.#removeAfterMs;
-    const sent = removeAfterMs === undefined ? args : withRemoval(core, args, removeAfterMs);
-    return core.executor.runFor('value', publish, sent, limits, [body]);
+    const args = {
+      topic: this.#topic,
+      retention: this.#retention,
+      removeAfterMs: this.#removeAfterMs,
+    };
+    return core.executor.runFor('value', publish, args, limits, [body]);
   }
 
   /**
@@ -176,14 +178,7 @@ export class Topic<Value, Given = Value> {
     // An offset of 0 means the start of the current topic, so an earlier removal cannot be a gap.
     const seenMs = offset === 0 || offset === last ? nowMs : undefined;
     const reader = new TopicReader(core, this.#topic, signal, offset, seenMs);
-    if (offset > 0 && hasTopicRemoval(core)) await this.#supervise(signal, () => reader.anchor());
-    else if (offset > last) {
-      throw new QuorateError(
-        'out-of-range',
-        `cannot subscribe after offset ${after}: topic "${this.name}" ends at ${last}`,
-        { details: { lastOffset: last } },
-      );
-    }
+    if (offset > 0) await this.#supervise(signal, () => reader.anchor());
     return { offset, last, reader };
   }
 
@@ -262,17 +257,4 @@ export class Topic<Value, Given = Value> {
     };
     return this.#core.client.supervise(task, attempt);
   }
-}
-
-/**
- * Leaves the option out until every member supports it. That is decided when the call is sent, because a
- * new store does not know the cluster's features yet, and waiting for them would reorder its calls.
- */
-function withRemoval<Args extends object>(core: Core, args: Args, removeAfterMs: number) {
-  return {
-    ...args,
-    get removeAfterMs(): number | undefined {
-      return hasTopicRemoval(core) ? removeAfterMs : undefined;
-    },
-  };
 }

@@ -62,13 +62,7 @@ function clearanceFor(run: Run, call: Call, known: Step | undefined): Promise<un
     : startsWork && run.isReplaying
       ? run.whenQuiet()
       : undefined;
-  if (!branch.isRacing) return replay;
-  // Before release 0.6, a retry from a step restarts only the sleeps that were recorded after it.
-  const followsSteps =
-    ref.kind === 'sleep' &&
-    known === undefined &&
-    !run.link.host.context.core.executor.cluster.has('restarted-deadlines');
-  return ref.kind === 'step' || followsSteps ? afterStoredEvents(run, call, replay) : replay;
+  return branch.isRacing && ref.kind === 'step' ? afterStoredEvents(run, call, replay) : replay;
 }
 
 /** Lets the waits of a race go first, because an event that is already stored may end it. */

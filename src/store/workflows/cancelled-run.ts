@@ -17,7 +17,7 @@ export async function reportCancelled(
   handlerEnd: Promise<Ending>,
 ): Promise<void> {
   const { client, executor, clock, logger } = context.core;
-  if (!executor.cluster.has('stop-reports')) return;
+  if (!executor.cluster.isNative) return;
   const fields = { queue: context.name, id };
   const task = { action: 'report that a cancelled item has stopped', fields, isFinal: isRejection };
   const send = (report: { steps?: LateStep[]; ending?: Ending }) =>

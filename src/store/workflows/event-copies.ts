@@ -1,9 +1,8 @@
 /**
- * Until release 0.7 is active, the send-or-start transaction acts as in 0.6, whose members must be able to
- * replay it, so a run that ends or is replaced drops its events. The transaction therefore also writes each
- * event to an ordinary key, which a worker deletes once a run has read the event and has ended well.
- * Nothing delivers a leftover copy: a worker of 0.6, or a failed run, may have acted on its event.
- * This file has the copies' format and their deletion; `event-copier.ts` writes them.
+ * Below level 0.7, the send-or-start transaction also wrote each event to an ordinary key, because a run
+ * that ended dropped its events. A worker deletes such a copy once a run has read the event and has ended
+ * well. `skipped-events.ts` writes copies too. Nothing delivers a leftover copy: a failed run may have
+ * acted on its event.
  */
 import { assert } from '../../base/assert.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
@@ -30,23 +29,10 @@ export interface Copy {
 }
 
 const deletedAtOnce = 100;
-const jsonWhitespace = ' \t\n\r';
 
-/**
- * An event with a copy has whitespace after its JSON, which 0.6 stores with the wait and no handler sees.
- * It is random if there is no idempotency key, so that equal events have a copy each.
- */
-export function tagged({ client }: Core, event: ItemEvent): ItemEvent {
-  const length = event.idempotencyKey === undefined ? 24 : 0;
-  const tag = Array.from({ length }, () => jsonWhitespace[client.backend.random.below(4)]);
-  return { ...event, value: `${event.value}${tag.join('')} ` };
-}
-
+/** An event with a copy has whitespace after its JSON, which no handler sees. */
 export const hasCopy = (wait: Step): boolean =>
   holdsEvent(wait) && wait.kept === undefined && wait.result!.endsWith(' ');
-
-/** Without its key and field names. */
-export const sizeOf = ({ event, start }: Copy): number => event.value.length + (start?.length ?? 0);
 
 export const prefixOf = (queue: ByteString): ByteString => `${eventCopyPrefix}${queue}/`;
 

@@ -4,7 +4,6 @@
  */
 import { nextSlice } from '../../ports/sleep.ts';
 import { recordMapList } from '../../primitives/workflow/branch-rules.ts';
-import { hasCode } from '../backends/calls/failures.ts';
 import type { Call } from './branch.ts';
 import type { MapSlots } from './map-slots.ts';
 import type { StepCommands } from './step-commands.ts';
@@ -28,12 +27,10 @@ export class MapLists {
   /** What a step or child must wait for, if anything. It never rejects. */
   before({ ref }: Call): Promise<void> | undefined {
     if (ref.branch === undefined) return undefined;
-    const canSend =
-      this.#unsent.length > 0 && this.#link.host.context.core.executor.cluster.has('step-keys');
-    return canSend ? this.flush() : this.#storing;
+    return this.#unsent.length > 0 ? this.flush() : this.#storing;
   }
 
-  /** A failure calls it too, because the level may have become active since the last step. */
+  /** A failure calls it too, because a map may have begun since the last step. */
   flush(): Promise<void> {
     const sent = this.#unsent.splice(0).map((slots) => this.#send(slots));
     const storing = Promise.all([this.#storing, ...sent]).then(() => {
@@ -52,8 +49,6 @@ export class MapLists {
         core.executor.run(recordMapList, args),
       );
     } catch (err) {
-      // Until the level is active, there is nowhere to store it.
-      if (hasCode(err, 'native-store-required')) return;
       core.logger.warn(
         { queue: name, id, err },
         "could not record a map's list: its keys go by position, so do not retry the run from a step that changes the list",

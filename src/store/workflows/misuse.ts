@@ -23,8 +23,6 @@ const warnings = {
     'holds a lock around a step that must be retried, so the lock is released meanwhile: take it inside one step',
   caughtOnQueue: `went on after a step threw. That step is not recorded, and runs again on resume: ${useWorkflow}`,
   optionsOnQueue: `passes options to run.step(), which are ignored: ${useWorkflow}`,
-  upgradePending:
-    'calls race(), map(), patched() or continueAsNew(), so its runs wait until every member has release 0.5: finish the upgrade',
 } as const;
 
 export function warnAbout(

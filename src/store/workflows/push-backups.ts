@@ -48,10 +48,8 @@ export function needsBackup(host: Host): boolean {
   const { context, claim, details, session } = host;
   const { cluster } = context.core.executor;
   if (!cluster.recoversAutomatically) {
-    // While a connected store keeps running, a deploy can switch it on, or replace members that do not report it.
-    const mayChange =
-      cluster.recoversAutomatically === false || !cluster.has('reported-recovery-mode');
-    if (mayChange && cluster.isNative) cluster.refreshFeatures();
+    // While a connected store keeps running, a deploy can switch it on.
+    if (cluster.recoversAutomatically === false && cluster.isNative) cluster.refreshFeatures();
     return false;
   }
   const incarnation = incarnationOf(claim.id, details);

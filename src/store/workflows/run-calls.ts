@@ -121,14 +121,10 @@ function patched(runner: StepRunner, name: string): Promise<unknown> {
 }
 
 async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> {
-  const { context, locks, state, records, history, link } = runner;
+  const { context, locks, state, history, link } = runner;
   if (context.branch.lostAt !== undefined) return;
   state.continued();
   if (!state.isRunning) return;
-  if (!records.isCurrent) {
-    state.awaitUpgrade();
-    return state.leave(locks, () => state.putBack());
-  }
   let encoding: Promise<Uint8Array>;
   try {
     if (context.step !== undefined)

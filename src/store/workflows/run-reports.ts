@@ -2,18 +2,16 @@
 
 import { completeItem } from '../../primitives/queue/work.ts';
 import { failedBranchesSizeMax, markReruns } from '../../primitives/workflow/branch-rules.ts';
-import { type Deadline, deadlinesMax } from '../../primitives/workflow/deadlines.ts';
+import type { Deadline } from '../../primitives/workflow/deadlines.ts';
 import { eventsMax } from '../../primitives/workflow/journal.ts';
 import { completeRun, continueRun } from '../../primitives/workflow/run-endings.ts';
 import {
-  groupPath,
   holdsEvent,
   keyOf,
   refOf,
   type Step,
   type StepRef,
 } from '../../primitives/workflow/step-record.ts';
-import { escaped } from '../backends/key-layout.ts';
 import { derivedId } from '../keys/derived-ids.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
@@ -40,7 +38,7 @@ export async function complete(
 ): Promise<boolean> {
   const { core, name, workflow } = host.context;
   if (hasPushes(given.changes) && needsBackup(host)) await backUpPush(host);
-  if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('run-endings'))))
+  if (!core.executor.cluster.isNative || (runner ?? workflow) === undefined)
     return (await core.executor.run(completeItem, given, {}, blobs)).value;
   const value = await end(runner, (consumed) =>
     core.executor.run(completeRun, { ...given, ...consumed }, {}, blobs),
@@ -157,23 +155,18 @@ export async function prepareFailure(
   const { core, queue, name, workflow } = context;
   if (workflow === undefined) return undefined;
   const thrower = runner.throwerOf(error);
-  const all = [
-    ...(core.executor.cluster.has('restarted-deadlines') ? [] : winningTimeouts(runner)),
-    ...rules.deadlines(thrower),
-  ];
+  const all = rules.deadlines(thrower);
   const plain = all.filter(({ step }) => step.branch === undefined);
   const deadlines = all.filter(({ step }) => step.branch !== undefined);
   const ofOpenMaps = open.all().flatMap(({ reruns = [] }) => reruns);
   const orders = [...root.uncaught(error), ...ofOpenMaps, ...runner.fatalOrders];
   const failed = failedBranches(runner);
-  const branches =
-    failed.length > 0 && core.executor.cluster.has('failed-branches') ? failed : undefined;
-  if (branches === undefined) for (const order of successesIn(runner, failed)) orders.push(order);
+  const branches = failed.length > 0 ? failed : undefined;
   const changes: Promise<unknown>[] = open.all().flatMap((call) => {
     const cause = rules.causeToStop(call, error, thrower);
     return cause === undefined ? [] : calls.stop(call, cause);
   });
-  if (runner.records.isCurrent && (branches || orders.length + deadlines.length > 0)) {
+  if (branches || orders.length + deadlines.length > 0) {
     const mark = () => core.executor.run(markReruns, { queue, claim, orders, deadlines, branches });
     changes.push(commands.request('record what a retry runs again', mark));
   }
@@ -184,20 +177,6 @@ export async function prepareFailure(
   return plain.length === 0 ? undefined : plain;
 }
 
-/** Before release 0.6, a retry that reopens a race restarts the wait that won it by timing out only if told to. */
-function winningTimeouts({ records }: StepRunner): Deadline[] {
-  const deadlines = [...records.all()].flatMap((race) => {
-    if (race.winner === undefined || race.order === undefined) return [];
-    const path = groupPath(race);
-    const own = `${path}/${escaped(race.winner)}/`;
-    const last = records.within(path).findLast(({ branch }) => `${branch}/`.startsWith(own));
-    return last?.kind === 'wait' && last.result === undefined
-      ? { step: refOf(last), lostTo: race.order }
-      : [];
-  });
-  return deadlines.slice(-deadlinesMax);
-}
-
 /** The branches of maps that threw, made an invalid call or hang, as far as they fit into one command. */
 function failedBranches({ unfinishedBranches }: StepRunner): string[] {
   let size = 0;
@@ -206,14 +185,4 @@ function failedBranches({ unfinishedBranches }: StepRunner): string[] {
     size += jsonBytes(path).length;
     return size <= failedBranchesSizeMax ? path! : [];
   });
-}
-
-/** Before release 0.6, only an `order` can mark a branch as failed. That of a success reruns nothing by itself. */
-function successesIn({ records }: StepRunner, paths: readonly string[]): number[] {
-  const left = new Set<string | undefined>(paths);
-  return [...records.all()].flatMap(({ kind, failure, order, branch }) =>
-    kind !== 'race' && failure === undefined && order !== undefined && left.delete(branch)
-      ? order
-      : [],
-  );
 }

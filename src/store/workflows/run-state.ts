@@ -20,8 +20,6 @@ import type { StepRecords } from './step-records.ts';
 const lingerMarginMs = 50;
 /** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */
 const lingerShareMax = 0.8;
-/** How long a run that needs release 0.5 waits before it checks the cluster again. */
-const upgradeRecheckMs = 5_000;
 /** Replaying fewer records costs no more than the wake-up itself. */
 const keptRecordsMin = 20;
 
@@ -123,16 +121,7 @@ export class RunState {
 
   /** A call cannot go on in this attempt. */
   interrupt(delayMs = 0): void {
-    this.#releaseMs = Math.max(this.#releaseMs ?? 0, delayMs, this.#parts.calls.postponeMs);
-  }
-
-  /** Puts the item back, because the cluster cannot record this call until its upgrade is complete. */
-  awaitUpgrade(): void {
-    const { context } = this.#host;
-    const { cluster } = context.core.executor;
-    if (!cluster.has('branches')) warnAbout(context, 'upgradePending');
-    this.#hasHandedOver = true;
-    this.interrupt(cluster.has('branches') ? 0 : upgradeRecheckMs);
+    this.#releaseMs = Math.max(this.#releaseMs ?? 0, delayMs);
   }
 
   /** Called when the run's signal has fired. */
@@ -268,18 +257,15 @@ export class RunState {
     if (this.#releaseMs !== undefined) return this.putBack();
     if (this.#driver.patches.wouldSleepThrough && this.#driver.patches.putBack()) return;
     const until = { seen: records.frontier, wakeMs: open.nextDueMs, backsOff: open.backingOff > 0 };
-    const suspension = records.isCurrent
-      ? { pending: [], until }
-      : { pending: Array.from(open.parked, ({ ref }) => ref) };
     const isInMap = [...this.maps].some(({ state }) => state === 'branching');
     // Release 0.4 always replayed a run, which handlers within its limits may rely on.
     const isLarge = records.count > releasedLimits.steps || records.size > releasedLimits.size;
     const isCostly = isLarge || (isInMap && records.count >= keptRecordsMin);
-    const mayKeep = host.context.workflow !== undefined && records.isCurrent;
+    const mayKeep = host.context.workflow !== undefined;
     const isKept = mayKeep && isCostly && open.enclosed.size === 0;
     if (isKept && !host.aborted) this.keptEpoch = records.header.epoch ?? host.claim.token;
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
-    host.suspend(suspension);
+    host.suspend({ pending: [], until });
     this.#finish();
   }
 

@@ -53,8 +53,6 @@ export class StepCalls {
   hasLateEffects = false;
   /** The steps that were dismissed while they ran. */
   readonly dismissed = new Set<Call>();
-  /** The delay that a step asked for, if the cluster cannot record it yet. The whole item then waits. */
-  postponeMs = 0;
   /** The handler has returned, so no attempt starts any more. */
   isOver = false;
   readonly turns = new StepTurns();
@@ -281,8 +279,7 @@ export class StepCalls {
     const durationMs = elapsedMs();
     const isPlain = (writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
     let step: Step | undefined;
-    if (isPlain && core.executor.cluster.has('workflows'))
-      step = await this.#recordResult(call.ref, durationMs, result);
+    if (isPlain) step = await this.#recordResult(call.ref, durationMs, result);
     else {
       const args = { durationMs, result, changes: writes?.changes };
       step = await this.#commands.about(call, 'record a step', recordStep, args, {
@@ -296,19 +293,14 @@ export class StepCalls {
   }
 
   async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {
-    const { cluster } = this.#link.host.context.core.executor;
-    const mayBeDoneInRace = mayBeDone && call.branch.isRacing;
-    const isDoubtful = (mayBeDoneInRace && cluster.has('doubtful-steps')) || undefined;
-    if (this.#records.isCurrent)
-      return this.#commands.about(call, 'postpone a step', postponeStep, { delayMs, isDoubtful });
-    this.postponeMs = Math.max(this.postponeMs, delayMs);
-    return undefined;
+    const isDoubtful = (mayBeDone && call.branch.isRacing) || undefined;
+    return this.#commands.about(call, 'postpone a step', postponeStep, { delayMs, isDoubtful });
   }
 
   /** A first attempt has no record. Changed code must see that this step had begun. */
   #noteInterrupted(call: Call): void {
     const { context, id } = this.#link.host;
-    if (!context.workflow || !this.#records.isCurrent || this.#records.get(call.key)) return;
+    if (!context.workflow || this.#records.get(call.key)) return;
     this.#postpone(call, 0).catch((err: unknown) =>
       context.core.logger.warn(
         { err, queue: context.name, id },

@@ -121,9 +121,7 @@ export class StepCommands {
     // For what branches catch, see `markReruns`.
     const { caught } = outermost(call);
     const { ref, beside } = call;
-    const isNoted =
-      beside !== undefined && context.workflow && context.core.executor.cluster.has('branches');
-    const step = isNoted ? { ...ref, beside } : ref;
+    const step = beside !== undefined && context.workflow ? { ...ref, beside } : ref;
     const args = { queue: context.queue, claim, step, caught, ...own } as Args;
     const isWanted = () =>
       !starts || (call.state === 'working' && call.branch.lostAt === undefined);

@@ -70,8 +70,7 @@ export function originOf(
   cuts = details.cuts ?? 0,
 ): Origin | undefined {
   const incarnation = incarnationOf(claim.id, details);
-  if (incarnation === undefined || !context.core.executor.cluster.has('incarnations'))
-    return undefined;
+  if (incarnation === undefined || !context.core.executor.cluster.isNative) return undefined;
   return {
     timeMs: dueMsOf(incarnation),
     path: ['item', context.queue, incarnation, cuts, place],

@@ -62,7 +62,7 @@ export function stepPolicyOf(
     (isStrict ? strictly : lenientReader(name))('crashes', options.crashes, crashesOf) ??
     defaults.crashes;
   const forgivesCrashes =
-    crashes && core.executor.cluster.mayUse('retry-policies', optionOf(name, 'crashes'));
+    crashes && core.executor.cluster.mayUse('native', optionOf(name, 'crashes'));
   return {
     crashes: forgivesCrashes ? crashes : 0,
     backoff: defaults.backoff,

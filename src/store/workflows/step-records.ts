@@ -10,7 +10,7 @@ import {
   type StepRef,
   sizeOfStep,
 } from '../../primitives/workflow/step-record.ts';
-import { readSteps, whenStepEnds } from '../../primitives/workflow/steps.ts';
+import { whenStepEnds } from '../../primitives/workflow/steps.ts';
 import type { StepCommands } from './step-commands.ts';
 import type { HostLink } from './step-host.ts';
 
@@ -18,8 +18,6 @@ import type { HostLink } from './step-host.ts';
 const listenAfterMs = 20;
 
 export class StepRecords {
-  /** Whether the cluster had finished its upgrade to release 0.5 when this execution began. */
-  readonly isCurrent: boolean;
   /** How many steps the item has, recorded or not, and the size of the recorded ones. */
   count = 0;
   size = 0;
@@ -43,17 +41,9 @@ export class StepRecords {
     commands: StepCommands,
     onRead: (step: Step, isNew: boolean) => void,
   ) {
-    const { cluster } = link.host.context.core.executor;
     this.#link = link;
     this.#commands = commands;
     this.#onRead = onRead;
-    this.isCurrent = cluster.has('branches');
-  }
-
-  /** Whether the cluster understands the commands and fields that came with workflows. */
-  get hasWorkflows(): boolean {
-    const { workflow, core } = this.#link.host.context;
-    return workflow !== undefined || core.executor.cluster.has('workflows');
   }
 
   get(ref: StepRef | string): Step | undefined {
@@ -108,7 +98,6 @@ export class StepRecords {
       page = part.next;
     }
     const { steps, ...latest } = first!;
-    // A member of release 0.3 does not report `ended`.
     const ended = latest.ended ?? steps.reduce((max, { order = 0 }) => Math.max(max, order), 0);
     if (ended >= (this.header.ended ?? 0)) this.header = latest;
     this.count = Math.max(this.count, latest.count ?? this.#steps.size);
@@ -118,7 +107,7 @@ export class StepRecords {
 
   /** While `isNeeded`, reads each new outcome as soon as the store has it. */
   listen(isNeeded: () => boolean, signal: CancelSignal): void {
-    if (this.#isListening || !isNeeded() || !this.hasWorkflows) return;
+    if (this.#isListening || !isNeeded()) return;
     const { context, id } = this.#link.host;
     const { core, name, queue } = context;
     const follow = async (): Promise<void> => {
@@ -140,26 +129,19 @@ export class StepRecords {
 
   async #read(ended: number, version = 0, page = 0): Promise<JournalPart | undefined> {
     const { context, claim, details } = this.#link.host;
-    // Only members that accept this field send those details.
     const readsKeys = details.hasStepKeys || details.formerId !== undefined || undefined;
     const { core, queue } = context;
     const known =
       this.#steps.size === 0 || this.header.ended === undefined ? undefined : { ended, version };
     const reply = await this.#commands.request('load the steps of a queue item', () =>
-      this.isCurrent
-        ? core.executor.run(readJournal, {
-            queue,
-            id: claim.id,
-            token: claim.token,
-            known,
-            page,
-            readsKeys,
-          })
-        : core.executor.run(readSteps, {
-            queue,
-            claim,
-            after: this.hasWorkflows ? ended : undefined,
-          }),
+      core.executor.run(readJournal, {
+        queue,
+        id: claim.id,
+        token: claim.token,
+        known,
+        page,
+        readsKeys,
+      }),
     );
     return reply?.value;
   }

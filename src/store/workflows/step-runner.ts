@@ -9,7 +9,7 @@ import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { nativeRequired } from '../../primitives/view.ts';
-import { journalLimits } from '../../primitives/workflow/journal.ts';
+import { currentLimits } from '../../primitives/workflow/journal.ts';
 import { isMarker, keyOf, type Step, type StepRef } from '../../primitives/workflow/step-record.ts';
 import { ownCauseOf } from '../backends/calls/failures.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
@@ -227,7 +227,6 @@ export class StepRunner {
       promise.catch(() => {});
     rules.begin(call, promise, role);
     if (plan.begin === undefined) this.start(call);
-    else if (!this.records.isCurrent) this.#awaitUpgrade(call);
     else if (branch.closedAfterLock !== undefined) this.#drop(call);
     else if (state.isRunning) plan.begin(call);
     else this.#park(call);
@@ -426,16 +425,10 @@ export class StepRunner {
   }
 
   #checkRoom(ref: StepRef): void {
-    const { steps } = journalLimits(this.link.host.context.core.executor.cluster);
+    const { steps } = currentLimits;
     if (this.records.get(ref) !== undefined || ++this.records.count <= steps) return;
     const text = `step "${ref.name}" exceeds the maximum of ${steps} steps in one item: continue in a new item, as with run.continueAsNew()`;
     throw new QuorateError('step-limit', text);
-  }
-
-  #awaitUpgrade(call: Call): void {
-    this.state.awaitUpgrade();
-    this.#park(call);
-    this.#stopOutcomes();
   }
 
   #park(call: Call, pending?: Step): void {

@@ -13,7 +13,7 @@ const delayMsPerRecord = 5;
 const delayMsMax = 600_000;
 
 export function batched(
-  { state, records, open, commands, link }: StepRunner,
+  { state, records, open, commands }: StepRunner,
   suspension: Suspension,
 ): Suspension {
   const { until } = suspension;
@@ -24,7 +24,6 @@ export function batched(
     .filter(({ call, steps }) => call.state === 'branching' && steps.length >= recordsMin)
     .sort((a, b) => b.steps.length - a.steps.length);
   if (until === undefined || widest === undefined) return suspension;
-  if (!link.host.context.core.executor.cluster.has('wake-batches')) return suspension;
   const { call, steps } = widest;
   const { nowMs } = commands;
   const map = groupPath(call.ref);

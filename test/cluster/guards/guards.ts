@@ -80,7 +80,7 @@ const lease = argument('cluster/lease/lease.ts', [
   ],
   [
     'again before it responds',
-    gate("check(name !== 'range', ttlMsOf(result));"),
+    gate("check(kind !== 'read', ttlMsOf(result));"),
     safety('is checked again before a call responds'),
   ],
   [

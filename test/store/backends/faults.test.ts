@@ -172,13 +172,17 @@ it.each(['null', '1', '{"results":1}', '{"results":[null]}', '{"results":[[1,1,0
 
 it('rejects only the call that needs a cluster feature that is not active, and names the feature in the error', async () => {
   const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.4');
-  const [before, purged, after] = [t.queue.push(1), t.queue.purge('waiting'), t.queue.push(2)];
-  const error = await rejects(purged, 'native-store-required', 'cluster feature "release-0.4"');
+  t.cluster.memory.features = featuresBefore('release-0.8');
+  const [before, moved, after] = [
+    t.queue.push(1),
+    t.queue.reschedule('a', { delayMs: 1 }),
+    t.queue.push(2),
+  ];
+  const error = await rejects(moved, 'native-store-required', 'cluster feature "release-0.8"');
   await Promise.all([before, after]);
-  expect([error.details, t.sent('purge')]).toEqual([{ feature: 'release-0.4' }, 0]);
+  expect([error.details, t.sent('reschedule')]).toEqual([{ feature: 'release-0.8' }, 0]);
   t.inject('status', failing('access-denied'));
-  await rejects(t.queue.purge('waiting'), 'access-denied');
+  await rejects(t.queue.reschedule('a', { delayMs: 1 }), 'access-denied');
 });
 
 it('purge() reports maybeApplied if it fails after deleting its first batch of items, but not if it fails before', async () => {
@@ -292,14 +296,14 @@ it("a call that needs a cluster feature waits, with backoff, while the request f
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
-  memory.features = featuresBefore('release-0.4');
-  await t.queue.push(1);
+  memory.features = featuresBefore('release-0.8');
+  const id = await t.queue.push(1);
   memory.features = features;
   t.inject('status', failing('no-leader'), 3);
-  const purging = t.queue.purge('waiting');
+  const moving = t.queue.reschedule(id, { delayMs: 1 });
   await t.pass(0);
-  expect([t.sent('status'), t.sent('purge')]).toEqual([2, 0]);
-  expect(await t.within(1_000, purging)).toBe(1);
+  expect([t.sent('status'), t.sent('reschedule')]).toEqual([2, 0]);
+  expect(await t.within(1_000, moving)).toBe(true);
 });
 
 it("close() warns if the cluster does not confirm that the worker's unfinished items were returned to the queue", async () => {

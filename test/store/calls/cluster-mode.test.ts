@@ -1,11 +1,13 @@
 /** How a store learns whether its cluster runs native commands, and how it finalizes an upgrade. */
 import { describe, expect, it, vi } from 'vitest';
+import { knownFeatures } from '../../../src/base/features.ts';
 import { encodeMessage, type Status } from '../../../src/primitives/native/protocol.ts';
 import { receiptRetentionMs } from '../../../src/primitives/native/receipts.ts';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { ClusterMode } from '../../../src/store/runtime/cluster-mode.ts';
-import { failing, forever, type Overrides, override, rejects } from '../support/rig.ts';
+import { featuresBefore } from '../../compat/features.ts';
+import { failing, forever, type Overrides, override, rejects, rig } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
 const status =
@@ -13,7 +15,14 @@ const status =
   async () =>
     encodeMessage(
       0,
-      JSON.stringify({ mode, nowMs: 7, requestBytesMax: 999, migrating: false, ...more }),
+      JSON.stringify({
+        mode,
+        nowMs: 7,
+        requestBytesMax: 999,
+        migrating: false,
+        features: knownFeatures,
+        ...more,
+      }),
     );
 const etcd = failing('native-store-required');
 
@@ -31,7 +40,7 @@ function setUp(respond: () => Promise<Uint8Array>, overrides: Overrides = {}) {
 
 describe("a store's check of its cluster's mode", () => {
   it.each([
-    ['upgrading', 'refresh', [1, 2, 2, 3]],
+    ['finalizable', 'refresh', [1, 2, 2, 3]],
     ['native', 'refresh', [1, 1, 1, 1]],
     ['native', 'refreshFeatures', [1, 2, 2, 3]],
   ] as const)(
@@ -53,7 +62,7 @@ describe("a store's check of its cluster's mode", () => {
 
   it.each([
     ['etcd', false, etcd],
-    ['upgrading', true, status('upgrading')],
+    ['finalizable', true, status('finalizable')],
   ] as const)(
     'that found %s mode needs repeating within 250 ms: %s',
     async (mode, isInDoubt, respond) => {
@@ -81,8 +90,34 @@ describe("a store's check of its cluster's mode", () => {
     expect(t.cluster.lines).toEqual([]);
   });
 
+  it('fails below the minimum level with the remedy, unless the cluster has been above it', async () => {
+    const low = status('native', { features: [...featuresBefore('release-0.7')] });
+    const t = setUp(low);
+    await rejects(t.check(), 'version-mismatch', 'quorate finalize --release');
+    expect(t.known.mode).toBeUndefined();
+    t.native.mockImplementationOnce(
+      status('native', { features: [...featuresBefore('release-0.8')] }),
+    );
+    await t.check();
+    await rejects(t.check(), 'no-leader', 'quorate finalize --release');
+    expect(t.known.isNative).toBe(true);
+  });
+
+  it('holds the calls until a member of this release has lifted the level', async () => {
+    const t = rig();
+    const { features } = t.cluster.memory;
+    t.cluster.memory.features = featuresBefore('release-0.7');
+    const done = vi.fn();
+    void t.store.counter('n').add().then(done);
+    await t.pass(3_000);
+    expect(done).not.toHaveBeenCalled();
+    t.cluster.memory.features = features;
+    await t.pass(1_000);
+    expect(done).toHaveBeenCalledWith(1);
+  });
+
   it('advises finalizing once, when that becomes possible', async () => {
-    const t = setUp(status('upgrading'));
+    const t = setUp(etcd);
     await t.check();
     expect([t.cluster.lines, t.known.nowMs]).toEqual([[], 0]);
     t.native.mockImplementation(status('finalizable'));
@@ -131,12 +166,9 @@ describe('finalizing a store', () => {
     expect([t.native.mock.calls.length, t.known.isNative]).toEqual([3, true]);
   });
 
-  it.each([
-    ['etcd', etcd],
-    ['members of an older release', status('upgrading')],
-  ])('is rejected on %s', async (_, respond) => {
+  it('is rejected on etcd', async () => {
     await rejects(
-      setUp(respond).known.finalize({}),
+      setUp(etcd).known.finalize({}),
       'native-store-required',
       'cannot finalize',
       'every member',

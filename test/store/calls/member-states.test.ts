@@ -1,6 +1,7 @@
 /** How a member answers store requests while it starts, installs a snapshot or shuts down. */
+
 import { expect, it, vi } from 'vitest';
-import { allFeatures } from '../../../src/base/features.ts';
+import { allFeatures, latestRelease } from '../../../src/base/features.ts';
 import { type StoreHost, StoreService } from '../../../src/kv/store/store-service.ts';
 import {
   decodeMessage,
@@ -37,13 +38,19 @@ function member(overrides: Partial<StoreHost> = {}, t = rig()) {
 
 it.each([
   [4_000, 'no member is known to be old', false],
-  [1_500, 'a member is known to be old', true],
-])('a new member waits %i ms for native commands if %s', async (waitMs, _, isOld) => {
+  [0, 'a member is known to be old', true],
+])('a new member waits %i ms for the latest level if %s', async (waitMs, _, isOld) => {
   const t = rig();
   await t.pass(10_000);
-  const { send } = member({ supports: () => false, isRuledOut: () => isOld }, t);
-  const answer = send('status').then(({ mode, features }) => [mode, features, t.now()]);
-  expect(await t.within(5_000, answer)).toEqual(['upgrading', [], 10_000 + waitMs]);
+  const supports = (release: string) => release !== latestRelease;
+  const { send } = member({ supports, isRuledOut: () => isOld }, t);
+  const answer = send('status').then(({ mode }) => [mode, t.now()]);
+  expect(await t.within(5_000, answer)).toEqual(['native', 10_000 + waitMs]);
+});
+
+it('reports no status below the minimum level, so that callers wait', async () => {
+  const t = member({ supports: () => false, isRuledOut: () => true });
+  await rejects(t.within(1_500, t.send('status')), 'no-leader', 'quorate finalize --release');
 });
 
 it('stops waiting for native commands when it shuts down', async () => {

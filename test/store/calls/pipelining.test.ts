@@ -204,14 +204,6 @@ it('runs the remaining calls of a partly applied batch before the next batch', a
   expect(await t.finish()).toEqual([1, 2, 3]);
 });
 
-it('does not pipeline writes until every member supports pipelining', async () => {
-  const cluster = new VirtualCluster('native');
-  cluster.memory.features = beforePipelining;
-  const t = await controlled(cluster);
-  await t.add(3);
-  expect(t.sent).toHaveLength(1);
-});
-
 it('sends a batch again if the cluster rejects pipelining', async () => {
   const t = await controlled();
   t.cluster.memory.features = beforePipelining;
@@ -283,13 +275,5 @@ describe('the parts of a heavy batch', () => {
     t.release();
     for (const batch of t.sent) await batch.deliver();
     await t.finish();
-  });
-
-  it('stay one batch until every member supports splitting', async () => {
-    const cluster = new VirtualCluster('native');
-    cluster.memory.features = featuresBefore('release-0.4');
-    const t = await burst(3, cluster);
-    await t.sent[0]!.deliver();
-    expect([t.sent.length, await t.finish()]).toEqual([1, [1, 2, 3]]);
   });
 });

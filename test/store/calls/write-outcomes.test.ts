@@ -5,37 +5,26 @@
 
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
-import { text } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 
-const released = featuresBefore('release-0.4');
-
-it.each([
-  ['this release', undefined],
-  ['release 0.3', released],
-])(
-  'a store that was idle for 11 minutes can retry a write after a lost reply, and keeps its locks (cluster of %s)',
-  async (_, features) => {
-    const t = rig();
-    if (features !== undefined) t.cluster.memory.features = features;
-    void t.store.lock('held', ({ signal }) => {
-      signal.addEventListener('abort', () => t.seen.push('lost'));
-      return forever();
-    });
-    await t.pass(11 * 60_000);
-    // Another client's first write removes the expired deduplication record.
-    await t.other.put('k', '');
-    t.inject('lock', failing('connection-lost', true));
-    t.inject('counter-add', losingReply);
-    await t.within(
-      1_000,
-      t.store.lock('next', () => {}),
-    );
-    expect(await t.within(1_000, t.store.counter('c').add())).toBe(1);
-    expect(t.seen).toEqual([]);
-  },
-);
+it('a store that was idle for 11 minutes can retry a write after a lost reply, and keeps its locks', async () => {
+  const t = rig();
+  void t.store.lock('held', ({ signal }) => {
+    signal.addEventListener('abort', () => t.seen.push('lost'));
+    return forever();
+  });
+  await t.pass(11 * 60_000);
+  // Another client's first write removes the expired deduplication record.
+  await t.other.put('k', '');
+  t.inject('lock', failing('connection-lost', true));
+  t.inject('counter-add', losingReply);
+  await t.within(
+    1_000,
+    t.store.lock('next', () => {}),
+  );
+  expect(await t.within(1_000, t.store.counter('c').add())).toBe(1);
+  expect(t.seen).toEqual([]);
+});
 
 it('retries a batch after a long outage if the cluster can still deduplicate it', async () => {
   const t = rig();
@@ -63,15 +52,6 @@ it.each([
   expect((await rejects(t.store.counter('c').add(), code)).maybeApplied).toBe(true);
 });
 
-it('a batch that a release 0.3 cluster fails with message-too-large is not resent, since it may have been applied', async () => {
-  const t = rig();
-  t.cluster.memory.features = released;
-  t.inject('counter-add', (send) => send().then(failing('message-too-large')));
-  const adds = numbers(2).map(() => rejects(t.store.counter('c').add(), 'message-too-large'));
-  expect(await Promise.all(adds)).toMatchObject(Array(2).fill({ maybeApplied: true }));
-  expect(await t.store.counter('c').get()).toBe(2);
-});
-
 it('fails only the call that a member finds too large', async () => {
   const t = rig();
   const tooLarge = new QuorateError('request-too-large', 'the request is too large');
@@ -83,17 +63,6 @@ it('fails only the call that a member finds too large', async () => {
     { reason: { code: 'request-too-large', maybeApplied: false } },
     ...[{ value: 3 }, { value: 4 }],
   ]);
-});
-
-it('sends at most 8 queue claims per batch to old members that do not limit their response size', async () => {
-  const t = rig();
-  t.cluster.memory.features = released;
-  await t.store.lock('opens the session', () => {});
-  for (const at of numbers(20)) await t.other.queue(`q${at}`, text).push('item');
-  for (const at of numbers(20)) void t.store.queue(`q${at}`, text).work(() => void t.seen.push(at));
-  await t.pass(10);
-  const claims = t.requests.map((names) => names.filter((name) => name === 'claim').length);
-  expect([t.seen.length, Math.max(...claims)]).toEqual([20, 8]);
 });
 
 it('once() reports maybeApplied if its writes committed but its result could not be stored', async () => {

@@ -2,7 +2,6 @@
 
 import { expect, it } from 'vitest';
 import { json, type QueueOptions } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { forever, numbers, rig } from '../support/rig.ts';
 
 /** A queue whose first items were running during a crash, and have one attempt left. Those have negative values. */
@@ -106,25 +105,4 @@ it('a worker neither repeats its claim nor retries crash-interrupted items while
   await t.queue.resume();
   await t.pass(1);
   expect(t.seen).toEqual([-1, -2]);
-});
-
-it('one of two workers stays free for new items after a crash, even when both workers started before the cluster gained that feature', async () => {
-  const t = rig();
-  const { memory } = t.cluster;
-  const { features } = memory;
-  memory.features = featuresBefore('release-0.4');
-  await t.queue.pushMany(numbers(3).map((value) => ({ value })));
-  const doomed = t.cluster.open();
-  const options = { attempts: 2 };
-  void doomed.queue('q', json(), options).work(forever, { concurrency: 3 });
-  await t.pass(0);
-  for (const store of [t.store, t.other])
-    void store.queue('q', json(), options).work((value) => t.seen.push(value) && forever());
-  await t.pass(10_000);
-  memory.features = features;
-  t.cluster.crash(doomed);
-  await t.pass(6_000);
-  await t.queue.push('new');
-  await t.pass(100);
-  expect(t.seen).toEqual([0, 'new']);
 });

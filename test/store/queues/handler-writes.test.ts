@@ -3,8 +3,7 @@
 import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { connectStore, json, memoryStore, openStore, type Store } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
-import { numbers, rejects, rig } from '../support/rig.ts';
+import { numbers, rejects } from '../support/rig.ts';
 
 it("topic messages and events in a handler's `writes` take effect only when the attempt completes", async () => {
   const store = memoryStore();
@@ -53,16 +52,6 @@ it('a transaction writes nothing if it sends an item more events than the item c
   });
   await rejects(sending, 'step-limit');
   expect([await store.get('key'), await queue.get('a')]).toEqual([undefined, undefined]);
-});
-
-it('a transaction writes a key without its TTL, and warns, when a member is too old to support TTLs in transactions', async () => {
-  const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.4');
-  const warn = vi.spyOn(t.store.core.logger, 'warn');
-  onTestFinished(() => warn.mockRestore());
-  await t.store.transaction((txn) => txn.put('key', 'value', { ttlMs: 1_000 }));
-  expect(await t.store.get('key')).toBe('value');
-  expect(JSON.stringify(warn.mock.calls)).toContain('ttlMs');
 });
 
 const unknown = { colour: 'red' } as never;

@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from 'vitest';
 import { json, type Store, type WorkflowRun } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { fail, forever, items, rejects, rig } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
@@ -115,7 +114,7 @@ describe('on plain etcd', () => {
       const queue = 'q';
       await t.store.queue(queue, json(), options).push(1, item);
       expect(warnings).toEqual([
-        `the option \`${option}\` of queue "${queue}" is ignored: it needs Quorate members of 0.3 or newer, and a finalized store`,
+        `the option \`${option}\` of queue "${queue}" is ignored: it needs Quorate members, and a finalized store`,
       ]);
       const strict = t.cluster.open(undefined, { strict: true });
       await rejects(strict.queue(queue, json(), options).push(1, item), 'native-store-required');
@@ -306,33 +305,23 @@ it.each(['native', 'optimistic'] as const)(
   },
 );
 
-it.each(['optimistic', 'native'] as const)(
-  'a queue ignores per-item `attempts` and `onFailed`, with a warning, while the cluster does not support them (%s mode)',
-  async (mode) => {
-    const warnings = captureWarnings();
-    const t = rig(mode, { attempts: 2, retryMs: 1 });
-    const { features } = t.cluster.memory;
-    if (mode === 'native') t.cluster.memory.features = featuresBefore('release-0.4');
-    const options = { attempts: 1, ifExists: 'replace' } as const;
-    await t.queue.push(0, options);
-    await t.queue.pushMany([{ value: 1, ...options }]);
-    await t.store.transaction((txn) => txn.push(t.queue, 2, options));
-    await t.queue.push(3);
-    void t.queue.work(
-      (value, { writes }) => (value === 3 ? writes.push(t.queue, 4, options) : fail()),
-      { onFailed: ({ value, attempts }) => t.seen.push(`${value}:${attempts}`) },
-    );
-    await t.pass(1_000);
-    expect(await t.queue.counts()).toMatchObject({ failed: 4 });
-    expect(warnings).toEqual([
-      expect.stringContaining('`attempts`'),
-      expect.stringContaining('`onFailed`'),
-    ]);
-    if (mode !== 'native') return t.within(1, t.store.close({ drainMs: 60_000 }));
-    t.cluster.memory.features = features;
-    await t.pass(10_000);
-    await t.queue.push(5, options);
-    await t.pass(1_000);
-    expect(t.seen.sort()).toEqual(['0:2', '1:2', '2:2', '4:2', '5:1']);
-  },
-);
+it('on plain etcd, a queue ignores per-item `attempts` and `onFailed`, with a warning', async () => {
+  const warnings = captureWarnings();
+  const t = rig('optimistic', { attempts: 2, retryMs: 1 });
+  const options = { attempts: 1, ifExists: 'replace' } as const;
+  await t.queue.push(0, options);
+  await t.queue.pushMany([{ value: 1, ...options }]);
+  await t.store.transaction((txn) => txn.push(t.queue, 2, options));
+  await t.queue.push(3);
+  void t.queue.work(
+    (value, { writes }) => (value === 3 ? writes.push(t.queue, 4, options) : fail()),
+    { onFailed: ({ value, attempts }) => t.seen.push(`${value}:${attempts}`) },
+  );
+  await t.pass(1_000);
+  expect(await t.queue.counts()).toMatchObject({ failed: 4 });
+  expect(warnings).toEqual([
+    expect.stringContaining('`attempts`'),
+    expect.stringContaining('`onFailed`'),
+  ]);
+  await t.within(1, t.store.close({ drainMs: 60_000 }));
+});

@@ -2,18 +2,8 @@
 
 import { describe, expect, it } from 'vitest';
 import { json, memoryStore } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { captureWarnings } from '../../member/warnings.ts';
-import {
-  fail,
-  failing,
-  forever,
-  items,
-  losingReply,
-  rejects,
-  rig,
-  whenAborted,
-} from '../support/rig.ts';
+import { fail, failing, items, losingReply, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const replace = { id: 'a', ifExists: 'replace' } as const;
@@ -209,23 +199,6 @@ it.each([{ runAt: new Date(Number.NaN) }, { runAt: 'soon' }, { attempts: 0 }, { 
     expect(warnings).toEqual([expect.stringContaining(name)]);
   },
 );
-
-it('`ifExists: "replace"` and purge() fail when members are too old for them, as do per-item attempts and hooks on a strict store', async () => {
-  const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.4');
-  const strict = t.cluster.open(undefined, { strict: true }).queue('q');
-  for (const call of [
-    () => t.queue.push(1, replace),
-    () => t.queue.purge('failed'),
-    () => strict.pushMany([{ value: 1, attempts: 1 }]),
-    () => strict.work(forever, { onFailed: forever }),
-  ])
-    await rejects(call, 'native-store-required');
-  await t.queue.push(1, { id: 'a' });
-  void t.queue.work((value) => value);
-  expect(await t.within(1, t.queue.result('a'))).toBe(1);
-  expect(await t.queue.discard('a')).toBe(false);
-});
 
 it('discard() deletes any finished item, but no unfinished one', async () => {
   const t = rig();

@@ -38,6 +38,8 @@ it('items that became due before all members supported ordering by due time star
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
+  // A store that has connected lets the rules apply its pushes as release 0.3 logged them.
+  await t.queue.size();
   memory.features = featuresBefore('release-0.4');
   for (const delayMs of [20, 10, 200, 100]) await t.queue.push(delayMs, { delayMs });
   await t.pass(50);

@@ -1,12 +1,9 @@
 import { expect, it } from 'vitest';
-import { allFeatures } from '../../../src/base/features.ts';
-import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { itemTable, queueTable } from '../../../src/cli/queue-output.ts';
 import { configureQueue, retryItem } from '../../../src/primitives/queue/manage.ts';
 import { completeItem, whenReady } from '../../../src/primitives/queue/work.ts';
 import { bytes, json, type WorkflowRun } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
-import { fail, forever, items, numbers, rejects, rig } from '../support/rig.ts';
+import { forever, items, numbers, rejects, rig } from '../support/rig.ts';
 import { dayMs, policy, RuleRig } from '../support/rule-rig.ts';
 
 const queue = 'q';
@@ -118,41 +115,6 @@ it('a child that expires enters no catch of its parent, whose retry runs it', as
   await flow.retry(id);
   expect([await t.within(100, flow.result(id)), t.seen]).toEqual(['new', ['workflow-mismatch']]);
 });
-
-it.each([true, false])(
-  'during the rollback window, harmless options warn, and others are rejected with the remedy (strict: %s)',
-  async (strict) => {
-    forgetWarnings();
-    const t = rig('native', { crashes: 1 }, { strict });
-    t.cluster.memory.features = featuresBefore('release-0.6');
-    void t.queue.work((_, { name }) => name ?? 'unnamed');
-    expect(await t.within(10, t.queue.result(await t.queue.push(0, { name: 'n' })))).toBe(
-      'unnamed',
-    );
-    expect(t.cluster.lines.map(({ text }) => /`(\w+)`/.exec(text)![1]).sort()).toEqual([
-      'crashes',
-      'name',
-    ]);
-    const newer = t.store.queue('q', json(), { version: 1 });
-    for (const call of [
-      () => newer.push(0),
-      () => newer.work(fail),
-      () => t.store.transaction((tx) => tx.push(newer, 0)),
-      () => t.queue.push(0, { retryMs: 5 }),
-      () => t.queue.push(0, { keepCompleted: false }),
-      () => t.store.queue('q', json(), { backoff: 'fixed' }).work(fail),
-      () => t.queue.push(0, { id: 'a', ifExists: 'replace-finished' }),
-    ])
-      await rejects(
-        call,
-        'native-store-required',
-        'quorate finalize --release',
-        'rollbackWindowMs: 0',
-      );
-    t.cluster.memory.features = allFeatures;
-    expect(await newer.get(await newer.push(0))).toMatchObject({ version: 1 });
-  },
-);
 
 it('keepFailed: false deletes neither an expired item nor its parent', async () => {
   const t = rig('native', { versionTimeoutMs: 5_000 });

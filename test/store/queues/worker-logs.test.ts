@@ -2,8 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/base/errors.ts';
-import { json, type QueueOptions, type WorkflowRun } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
+import type { QueueOptions, WorkflowRun } from '../../../src/store.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { fail, failing, forever, rig, whenAborted } from '../support/rig.ts';
 import { workflowRig } from '../support/workflow-rig.ts';
@@ -273,25 +272,6 @@ describe('an onFailed or onCancelled hook', () => {
     await t.pass(33_000);
     expect(t.seen).toEqual([0, 31_000, 33_000]);
     expect(t.logged().at(-1)).toMatchObject({ queue: 'q:onFailed', attempt: 3 });
-  });
-
-  it('causes a warning while members are too old to support hooks, and is called within ten seconds of their upgrade', async () => {
-    const [t, warnings] = [rig(), captureWarnings()];
-    const { memory } = t.cluster;
-    const { features } = memory;
-    memory.features = featuresBefore('release-0.4');
-    const queue = t.store.queue('q', json());
-    await queue.cancel(await queue.push(1));
-    void queue.work(forever, { onCancelled: () => t.seen.push(t.now()) });
-    await t.pass(10_001);
-    memory.features = features;
-    await t.pass(20_000);
-    expect([t.seen, warnings]).toEqual([
-      [20_000],
-      [
-        'the option `onCancelled` of queue "q" has no effect until every member runs Quorate 0.4 or newer, and the store is finalized',
-      ],
-    ]);
   });
 });
 

@@ -83,33 +83,3 @@ it('ignores resetAt beside perMs, and keeps the types of release 0.4', async () 
   const declared: Store['limit'] = (key: string, options: LimitOptions) => inferred(key, options);
   expect(await declared('other', { points: 1, perMs })).toMatchObject({ used: 1 });
 });
-
-it('limits by the time that is left until every member is upgraded', async () => {
-  const t = quotas('native');
-  const { memory } = t.cluster;
-  memory.features = new Set([...memory.features].filter((name) => name !== 'release-0.5'));
-  await t.take(5_000);
-  await t.pass(1_000);
-  expect([await t.used(5_000), t.sent('limit-until')]).toEqual([2, 0]);
-});
-
-it('limits calls after the end of a window until every member is upgraded', async () => {
-  const t = quotas('native');
-  const { memory } = t.cluster;
-  memory.features = new Set([...memory.features].filter((name) => name !== 'release-0.5'));
-  const allowed: boolean[] = [];
-  for (const _ of numbers(4)) {
-    await t.pass(100);
-    allowed.push((await t.take(0)).allowed);
-  }
-  expect(allowed).toEqual([true, true, false, false]);
-  expect(await t.used(1_000)).toBe(1);
-});
-
-it('keeps its place among unawaited writes until every member is upgraded', async () => {
-  const t = quotas('native');
-  const { memory } = t.cluster;
-  memory.features = new Set([...memory.features].filter((name) => name !== 'release-0.5'));
-  const calls = [t.used(5_000), t.used(5_000), t.store.resetLimit('k'), t.used(5_000)];
-  expect(await Promise.all(calls)).toEqual([1, 2, undefined, 1]);
-});

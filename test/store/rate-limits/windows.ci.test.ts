@@ -139,9 +139,10 @@ describe.each(modes)('in %s mode', (mode) => {
   });
 });
 
-it('while some members are too old, limit() opens a separate window for each perMs, as release 0.3 did', async () => {
+it('in the entries of release 0.3, limit() opens a separate window for each perMs', async () => {
   const t = rig();
   const { memory } = t.cluster;
+  await t.store.get('connect');
   memory.features = featuresBefore('release-0.4');
   for (const perMs of [60_000, 59_000])
     expect(await t.store.limit('k', { points: 5, perMs })).toMatchObject({ used: 1 });

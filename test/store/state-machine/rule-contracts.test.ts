@@ -209,7 +209,7 @@ it('`since` names the release that added an operation, and a new one waits for t
     ),
   );
   for (const { name, since } of rules) {
-    const release = releaseOf(since === 'always' ? 'store-commands' : since);
+    const release = since === 'always' ? 'release-0.3' : releaseOf(since);
     if (releaseByRule.has(name)) expect(release, name).toBe(releaseByRule.get(name));
     else expect(Object.keys(releasedRules), name).not.toContain(release);
   }

@@ -265,7 +265,7 @@ it('slightly over the storage quota, writes that complete held work are still ac
 it('native mode is enabled automatically for an empty store once all members support it, but needs finalize() if it has data', async () => {
   const fresh = member();
   fresh.host.supports = () => fresh.now() >= 1_600;
-  expect(await fresh.within(1_500, fresh.send('status'))).toMatchObject({ mode: 'upgrading' });
+  await rejects(fresh.within(1_500, fresh.send('status')), 'no-leader');
   expect(await fresh.within(100, fresh.send('status'))).toMatchObject({
     mode: 'native',
     migrating: false,

@@ -1,9 +1,7 @@
 /** Topics with `removeAfterMs`: what they leave behind, and what their subscribers see. */
 
 import { expect, it } from 'vitest';
-import { allFeatures } from '../../../src/base/features.ts';
 import { type Store, text } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
 const open = (store: Store, name = 't') =>
@@ -66,24 +64,4 @@ it('a subscriber continues after its topic was removed if it had read every mess
     expect((await each.next()).value).toEqual({ offset: 3, value: 'c' });
   for (const each of [unread, topic.subscribe({ after: 1 })])
     expect((await rejects(each.next(), 'subscriber-behind')).details.oldestOffset).toBe(3);
-});
-
-it('a topic with removeAfterMs delivers messages during a rolling upgrade, but is removed only once all members support removal', async () => {
-  const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.4');
-  const subscription = open(t.other).subscribe({ after: 0 });
-  await open(t.store).publish('a');
-  expect((await subscription.next()).value).toEqual({ offset: 1, value: 'a' });
-  await t.pass(10_000);
-  expect(t.cluster.memory.machine.store.records.get('#topic/t')).toMatchObject({
-    trimmedMark: undefined,
-  });
-  t.cluster.memory.features = allFeatures;
-  for (const value of ['b', 'c']) {
-    await open(t.store).publish(value);
-    await t.pass(0);
-  }
-  expect((await subscription.next()).value).toEqual({ offset: 2, value: 'b' });
-  await t.pass(10_000);
-  expect(t.records()).not.toContain('#topic/t');
 });

@@ -6,7 +6,6 @@
 import { describe, expect, it } from 'vitest';
 import { followTopic, publish, type TopicMessage } from '../../../src/primitives/topic.ts';
 import { json } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { failing, numbers, rejects, rig } from '../support/rig.ts';
 import { body, dayMs, RuleRig } from '../support/rule-rig.ts';
 
@@ -173,13 +172,12 @@ it('a subscriber retries after a delay, instead of failing, when only a lagging 
   expect((await t.within(1_000, next)).value).toEqual({ offset: 1, value: 1 });
 });
 
-it('subscribe() rejects an offset past the end of the topic even when members are too old to support message fingerprints', async () => {
+it('subscribe() rejects an offset past the end of the topic', async () => {
   const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.4');
   const topic = t.store.topic('t');
   await topic.publish(1);
   expect(await topic.subscribe({ after: 1 }).ready).toBe(1);
-  const text = 'cannot subscribe after offset 2: topic "t" ends at 1';
+  const text = 'cannot continue after offset 2: topic "t" ends at 1';
   const error = await rejects(topic.subscribe({ after: 2 }).ready, 'out-of-range', text);
-  expect(error.details).toEqual({ lastOffset: 1 });
+  expect(error.details).toMatchObject({ after: 2, lastOffset: 1 });
 });

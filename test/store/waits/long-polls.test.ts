@@ -3,7 +3,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { CancelController } from '../../../src/base/cancel-signal.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
-import { knownFeatures } from '../../../src/base/features.ts';
 import { latin1 } from '../../../src/base/latin1.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import type { Kv } from '../../../src/kv/api.ts';
@@ -21,9 +20,7 @@ import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { RemoteWatches } from '../../../src/store/backends/remote-watches.ts';
 import { serveStoreCalls, storeRequestKinds } from '../../../src/store/backends/store-calls.ts';
 import { Core } from '../../../src/store/runtime/core.ts';
-import { queryEveryMs, singlePollsMax } from '../../../src/store/runtime/polls.ts';
 import type { Store } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { forever, numbers, rejects } from '../support/rig.ts';
 import { faultyBackend } from '../support/simulation/faulty-backend.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
@@ -148,21 +145,6 @@ describe('topic subscriptions and queue workers', () => {
       expect(seen).toEqual(numbers(10).map((at) => numbers(20).map((step) => 10 * step + at)));
     },
   );
-
-  it('hold a bounded number of long polls on older members, and share one after the upgrade', async () => {
-    const cluster = new VirtualCluster('native');
-    cluster.memory.features = featuresBefore('release-0.4');
-    const { store, other, polls, clock } = counted(cluster);
-    const seen = numbers(150).map((at) => subscribe(store, `t${at}`));
-    await clock.advance(100);
-    await Promise.all(numbers(150).map((at) => other.topic(`t${at}`).publish(at)));
-    await clock.advance(queryEveryMs);
-    expect(seen.flat()).toEqual(numbers(150));
-    expect(polls.openMax).toBe(singlePollsMax);
-    cluster.memory.features = new Set(knownFeatures);
-    await clock.advance(5_000);
-    expect(polls.open).toBe(1);
-  });
 });
 
 describe("a session that multiplexes a client's long polls on a member", () => {
@@ -213,7 +195,7 @@ describe("a session that multiplexes a client's long polls on a member", () => {
 });
 
 describe('the watches of a store that is connected as a remote client', () => {
-  function connected(isReleased = false) {
+  function connected() {
     const cluster = new VirtualCluster('native');
     const { clock, memory } = cluster;
     const kv = {
@@ -225,11 +207,10 @@ describe('the watches of a store that is connected as a remote client', () => {
       clock,
       random: new SeededRandom(1),
       closed: new CancelController(),
-      async send(kind, request) {
+      async send(request) {
         member.requests++;
         if (member.isDown) throw new QuorateError('unreachable', 'the member is down');
-        const unknown = isReleased && kind === 'watches';
-        return member.answer(Uint8Array.of(unknown ? 99 : storeRequestKinds[kind], ...request));
+        return member.answer(Uint8Array.of(storeRequestKinds.watches, ...request));
       },
     });
     const watch = (key: string, startRevision = memory.hub.revision + 1) => {
@@ -271,22 +252,23 @@ describe('the watches of a store that is connected as a remote client', () => {
     expect(memory.hub.watchCount).toBe(0);
   });
 
-  it.each([false, true])(
-    'pause for a slow consumer and resume without loss (older member: %s)',
-    async (isReleased) => {
-      const { clock, watch, store } = connected(isReleased);
-      const slow = Object.assign(watch('k'), { hasRoom: false });
-      const fast = watch('k');
-      for (const value of ['a', 'b', 'c']) {
-        await store.put('k', value);
-        await clock.advance(100);
-      }
-      expect([slow.seen, fast.seen]).toEqual([['a'], ['a', 'b', 'c']]);
-      slow.resume();
-      await clock.settle();
-      expect(slow.seen).toEqual(fast.seen);
-    },
-  );
+  it('pause for a slow consumer and resume without loss', async () => {
+    const { clock, watch, store } = connected();
+    const slow = Object.assign(watch('k'), { hasRoom: false });
+    const fast = watch('k');
+    for (const value of ['a', 'b', 'c']) {
+      await store.put('k', value);
+      await clock.advance(100);
+    }
+    expect([slow.seen, fast.seen]).toEqual([['a'], ['a', 'b', 'c']]);
+    slow.resume();
+    await clock.settle();
+    expect(slow.seen).toEqual(fast.seen);
+  });
+
+  it('answer the separate poll of an older client with the upgrade step', async () => {
+    await rejects(connected().member.answer(Uint8Array.of(5)), 'version-mismatch', '0.8 first');
+  });
 
   it('report progress only after the store has changed', async () => {
     const { clock, memory, watch, store } = connected();

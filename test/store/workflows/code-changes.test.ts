@@ -1,7 +1,5 @@
 /** Deploys while runs are in flight: `patched()`, mismatches and `continueAsNew()`. */
 import { describe, expect, it } from 'vitest';
-import { allFeatures } from '../../../src/base/features.ts';
-import { forgetWarnings } from '../../../src/base/warnings.ts';
 import type { WorkflowOptions, WorkflowRun } from '../../../src/store.ts';
 import { fail, forever, numbers, rejects, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
@@ -269,19 +267,6 @@ describe('a lane of a Promise.all that a replay reaches ten seconds late causes 
     await t.result();
     expect(await t.other.metrics()).not.toMatch(/workflow_mismatches_total\{/);
   });
-
-  it('in a run that release 0.4 has recorded', async () => {
-    const t = workflowRig({ onMismatch: 'fail' });
-    t.cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.5'));
-    await t.flow.push(0, { id: 'a' });
-    void t.flow.work((_, run) =>
-      Promise.all([
-        t.sleep(t.now() === 0 ? 5 : 10_000).then(() => run.step('late', () => {})),
-        run.step('first', () => t.sleep(10)).then(() => finish(run, t)),
-      ]),
-    );
-    await t.within(20_000, t.flow.result('a'));
-  });
 });
 
 describe('continueAsNew()', () => {
@@ -333,24 +318,4 @@ it('a run that completes with unconsumed events reports them', async () => {
   expect(t.logged()).toEqual([{ queue: 'w', id: 'a', events: ['late'], count: 1 }]);
   expect((await t.item()).events).toEqual([{ name: 'late', value: 1 }]);
   expect(await t.store.metrics()).toContain('workflow_unconsumed_events_total{queue="w"} 1');
-});
-
-it.each<[string, (run: WorkflowRun, value: unknown) => unknown]>([
-  ['race', (run) => run.race('r', { a: () => run.step('s', () => {}) })],
-  ['map', (run) => run.map('m', [0], () => run.step('s', () => {}))],
-  ['patched', (run) => run.patched('p')],
-  ['continueAsNew', (run, value) => value === 1 || run.continueAsNew(1)],
-])('%s() waits for the upgrade to release 0.5, and uses no attempt', async (_, handler) => {
-  forgetWarnings();
-  const t = workflowRig({ attempts: 1 });
-  t.cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.5'));
-  await t.flow.push(0, { id: 'a' });
-  void t.flow.work((value, run) => handler(run, value));
-  await t.pass(60_000);
-  expect([(await t.item()).steps, t.cluster.lines.map(({ text }) => text)]).toEqual([
-    [],
-    [expect.stringContaining('release 0.5')],
-  ]);
-  t.cluster.memory.features = allFeatures;
-  await t.within(20_000, t.flow.result('a'));
 });

@@ -2,14 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { json, PermanentError, type WorkflowRun } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { fail, forever, numbers, rejects, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
-describe.each([false, true])('rollback window: %s', (isInWindow) => {
+describe('across deploys', () => {
   async function pushed() {
     const t = workflowRig({});
-    if (isInWindow) t.cluster.memory.features = featuresBefore('release-0.6');
     await t.flow.push(0, { id: 'a' });
     const deploy = (code: (run: WorkflowRun) => unknown) => {
       const store = t.cluster.open();

@@ -1,7 +1,6 @@
 /** Postponed, cancelled and drained steps, warnings about misuse, and large runs. */
 import { setTimeout as realSleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { allFeatures } from '../../../src/base/features.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { memoryStore, PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { fail, forever, numbers, whenAborted } from '../support/rig.ts';
@@ -10,18 +9,10 @@ import { running, workflowRig } from '../support/workflow-rig.ts';
 
 type Rig = ReturnType<typeof workflowRig>;
 
-it.each([
-  ['returns', true],
-  ['throws', true],
-  ['returns', false],
-])(
-  'a step that calls postpone() and %s runs again without using an attempt (release 0.5: %s)',
-  async (how, isCurrent) => {
+it.each(['returns', 'throws'])(
+  'a step that calls postpone() and %s runs again without using an attempt',
+  async (how) => {
     const t = workflowRig({ attempts: 1 });
-    if (!isCurrent)
-      t.cluster.memory.features = new Set(
-        [...allFeatures].filter((name) => name !== 'release-0.5'),
-      );
     await t.flow.push(0, { id: 'a' });
     void t.flow.work((_, run) =>
       run.step('s', async ({ attempt, writes }) => {

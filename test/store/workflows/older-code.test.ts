@@ -1,7 +1,5 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Deferrals } from '../../../src/store/queues/deferrals.ts';
+import { describe, expect, it } from 'vitest';
 import { json, type WorkflowOptions, type WorkflowRun } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { rejects } from '../support/rig.ts';
 import { dayMs } from '../support/rule-rig.ts';
 import { workflowRig } from '../support/workflow-rig.ts';
@@ -35,9 +33,8 @@ const changes: Record<string, Code> = {
 };
 
 /** The guarded code has run the item until it sleeps. */
-async function patchedRun(code: Code, options: WorkflowOptions = {}, isInWindow = false) {
+async function patchedRun(code: Code, options: WorkflowOptions = {}) {
   const t = workflowRig({});
-  if (isInWindow) t.cluster.memory.features = featuresBefore('release-0.6');
   let starts = 0;
   const deploy = (answer?: boolean, version = 0) => {
     const store = t.cluster.open(undefined, { sessionTtlMs: dayMs });
@@ -59,9 +56,9 @@ async function patchedRun(code: Code, options: WorkflowOptions = {}, isInWindow 
 }
 
 describe.each(Object.entries(changes))('a patch with %s', (_, code) => {
-  it.each([false, true])('waits for code that has it (rollback window: %s)', async (isInWindow) => {
-    const t = await patchedRun(code, {}, isInWindow);
-    const stop = t.deploy(false, isInWindow ? 0 : 7);
+  it('waits for code that has it', async () => {
+    const t = await patchedRun(code);
+    const stop = t.deploy(false, 7);
     await t.pass(120_000);
     await stop();
     expect(t.starts()).toBeLessThan(20);
@@ -106,28 +103,4 @@ it('a patch that no call has followed is left to guarded code for a minute', asy
   await t.pass(59_000);
   expect(t.seen).toEqual([]);
   await t.within(40_000, t.flow.result('a'));
-});
-
-it.each([
-  ['fails after a day', 48, {}, 'failed'],
-  ['starts its day anew after a long absence', 1, {}, 'delayed'],
-  ['waits on if failing would delete it', 48, { keepFailed: { count: 0 } }, 'delayed'],
-])('in the rollback window, the run %s', async (_, visits, options, state) => {
-  const t = await patchedRun(replaced, options, true);
-  // Simulating a whole day would take seconds, so only the worker's count of it skips ahead.
-  let skippedMs = 0;
-  const { note } = Deferrals.prototype;
-  const spy = vi.spyOn(Deferrals.prototype, 'note').mockImplementation(function (
-    this: Deferrals,
-    id,
-    at,
-  ) {
-    const waitedMs = note.call(this, id, at, skippedMs);
-    skippedMs += dayMs / visits;
-    return waitedMs < dayMs ? 0 : waitedMs;
-  });
-  onTestFinished(() => spy.mockRestore());
-  t.deploy(false);
-  await t.pass(2_000 + visits * 1_000);
-  expect([skippedMs > dayMs, (await t.item()).state]).toEqual([true, state]);
 });

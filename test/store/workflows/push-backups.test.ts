@@ -12,7 +12,7 @@ import { numbers, override } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
 function setUp(recoversAutomatically: boolean) {
-  const members = { areOlder: false };
+  const members = { lackOption: false };
   const cluster = new VirtualCluster('native');
   const bucket = { uploads: 0, outage: 'none' };
   const store = cluster.open((backend) => {
@@ -28,9 +28,10 @@ function setUp(recoversAutomatically: boolean) {
         const response = await native(request, limits);
         if (request[0] !== messageKinds.status) return response;
         const status = decodeMessage<Status>(response).header;
-        if (!members.areOlder) return encodeResponse({ ...status, recoversAutomatically });
-        const features = status.features?.filter((name) => name !== 'release-0.7');
-        return encodeResponse({ ...status, features });
+        return encodeResponse({
+          ...status,
+          recoversAutomatically: recoversAutomatically && !members.lackOption,
+        });
       },
       async flush() {
         if (bucket.outage === 'rejects') throw new QuorateError('bucket-failed', 'denied');
@@ -115,15 +116,15 @@ it.each(['hangs', 'rejects'])('a bucket that %s for minutes uses up no attempt',
   expect([t.paid.sort(), t.started.length]).toEqual([['direct', 'pushed'], 2]);
 });
 
-it('a worker that was upgraded before the members learns that they recover automatically', async () => {
+it('a connected worker learns that a deploy has switched automatic recovery on', async () => {
   const t = setUp(true);
-  t.members.areOlder = true;
+  t.members.lackOption = true;
   const uploads = [];
   for (const id of 'abc') {
     await t.flow.push('handler', { id });
     await t.pass(5_000);
     uploads.push(t.bucket.uploads);
-    t.members.areOlder = false;
+    t.members.lackOption = false;
   }
   expect([uploads[0], uploads[2]! > 0]).toEqual([0, true]);
 });

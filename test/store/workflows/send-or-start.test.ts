@@ -2,9 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { featuresOf, isAtMost } from '../../../src/base/features.ts';
-import { forgetWarnings } from '../../../src/base/warnings.ts';
 import type { WorkflowRun } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 import { once, setUp } from './send-or-start-rig.ts';
@@ -166,43 +164,6 @@ it('the full inbox of a failed run asks for a retry', async () => {
   const send = () => t.flow.sendOrStart('a', 'e', 'x'.repeat(250_000), { start: null });
   await Promise.all(numbers(8).map(send));
   await rejects(send(), 'step-limit', 'its failed run holds 8 unread ones, so retry it');
-});
-
-it('in the rollback window, sendOrStart() accepts nothing, and the transaction warns', async () => {
-  forgetWarnings();
-  const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.7');
-  const flow = t.store.workflow('w');
-  await rejects(flow.sendOrStart('a', 'e', 1, { start: null }), 'native-store-required');
-  expect(await flow.size()).toBe(0);
-  for (const ifExists of [undefined, 'replace-finished', 'replace-finished'] as const) {
-    await t.store.transaction((tx) => {
-      tx.push(flow, null, { id: 'a', ...(ifExists && { ifExists }) });
-      tx.send(flow, 'a', 'e', 1);
-    });
-    expect(t.logged()).toHaveLength(ifExists ? 1 : 0);
-  }
-  expect((await flow.get('a'))?.events).toHaveLength(3);
-});
-
-it('in the rollback window, a run that always continues as new loses no event', async () => {
-  const t = setUp(async (run, book) => {
-    await once(run, book);
-    return run.continueAsNew(null);
-  });
-  t.cluster.memory.features = featuresBefore('release-0.7');
-  for (const event of numbers(6)) {
-    t.state.isDown = event >= 2;
-    await t.store.transaction((tx) => {
-      tx.push(t.flow, null, { id: 'a' });
-      tx.send(t.flow, 'a', 'e', event);
-    });
-    await t.pass(700);
-  }
-  t.state.isDown = false;
-  expect(await t.flow.retry('a')).toBe(true);
-  await t.pass(10_000);
-  expect(t.events()).toEqual(numbers(6));
 });
 
 it('sendOrStart() leaves a failed run in place, and its events wait for the retry', async () => {

@@ -50,7 +50,7 @@ export function etcdCalls(send: Send): BackendCall {
 
 /**
  * A restored cluster has the backup's leases, but not the locks and claims acquired since, so such
- * a lease is treated as expired. Members of release 0.3 and some proxies send no cluster id.
+ * a lease is treated as expired. Some proxies send no cluster id.
  */
 function renewedSeconds(
   { TTL, header }: Pick<pb.LeaseKeepAliveResponse, 'TTL' | 'header'>,

@@ -102,7 +102,6 @@ export class TrackedRules implements PromiseRules {
 
   supersede(call: Call): number[] {
     const contender = this.#contenderOf(call);
-    if (!this.#records.hasWorkflows) return [];
     const { name, workflow, core } = this.#link.host.context;
     const superseded = contender.tracker.supersededBy(contender, workflow !== undefined);
     if (superseded.some(({ race }) => (race?.size ?? 0) < 2)) {
