@@ -6,7 +6,6 @@
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
-import { lowLevelError } from '../../base/minimum-level.ts';
 import { noLeaderError } from '../../engine/errors.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
 import { readAnchor } from '../../kv/store/clock-anchor.ts';
@@ -38,15 +37,14 @@ import { messageOf } from '../replica/notices.ts';
 import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
-import { levelState } from '../upgrade/level-check.ts';
 import { type ClosingMember, reportIfFailed, reportNotLeft } from './closing-reports.ts';
 import { depart, logLastHashes } from './departure.ts';
 import { DiskWatch, type StoreSpace } from './disk-watch.ts';
+import { leaderVerdict } from './leader-verdict.ts';
 import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
 import { MemberControl } from './member-control.ts';
 import { registerMetrics } from './metrics.ts';
 import { Readiness } from './readiness.ts';
-import { unmanagedVerdict } from './unmanaged-verdict.ts';
 
 export interface ManagerInit extends MemberOrigin {
   readonly ports: Ports;
@@ -486,16 +484,7 @@ export class Manager implements MemberManager {
     }
     if (leader === NO_MEMBER || member.leads || isForwarded)
       throw noLeaderError(SYSTEM_GROUP, leader);
-    try {
-      const forwarded = { ...request, isForwarded: true };
-      const verdict = await member.call<Verdict>(leader, forwarded, forwardMsMax);
-      if (levelState(verdict) !== 'held') return verdict;
-      member.stop(lowLevelError());
-      throw lowLevelError();
-    } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== 'unknown-command') throw error;
-      return unmanagedVerdict(member, request);
-    }
+    return leaderVerdict(member, request, forwardMsMax);
   }
 
   #requestId(): string {
