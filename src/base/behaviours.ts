@@ -96,7 +96,8 @@ export type OldBehaviour = (typeof oldBehaviours)[keyof typeof oldBehaviours][nu
 /** What a rule may ask for, because it also applies the entries of old releases. */
 export type RuleBehaviour = Behaviour | OldBehaviour;
 
-const releaseByBehaviour: ReadonlyMap<RuleBehaviour, Release> = new Map(
+/** Exported for the test that moves a behaviour, to check that old logs then replay differently. */
+export const releaseByBehaviour: ReadonlyMap<RuleBehaviour, Release> = new Map(
   Object.entries({ ...oldBehaviours, ...behaviours }).flatMap(([release, added]) =>
     added.map((behaviour) => [behaviour, release as Release] as const),
   ),

@@ -3,26 +3,15 @@
  * size.
  */
 
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
+import { releases as levels } from '../../../src/base/features.ts';
 import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
 import { featuresBefore } from '../../compat/features.ts';
-import { type Release, releasedCheckout } from '../../compat/released.ts';
+import { releases } from '../../compat/released.ts';
 import { sized } from '../../soak/sized.ts';
-import { type Build, fuzz, releasedFeatures } from '../support/fuzz/harness.ts';
+import { fuzz, releasedBuild, releasedFeatures } from '../support/fuzz/harness.ts';
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
-
-async function releasedBuild(
-  context: Parameters<typeof releasedCheckout>[0],
-  commit: Release = 'e5ad7aa',
-): Promise<Build> {
-  const checkout = await releasedCheckout(context, commit);
-  const files = ['kv/machine.js', 'storage/layered-store.js', 'storage/memory-ordered-store.js'];
-  const load = (file: string) => import(pathToFileURL(path.join(checkout, 'dist/src', file)).href);
-  return Object.assign({}, ...(await Promise.all(files.map(load))));
-}
 
 it('two replicas stay identical under random batches of every command', () => {
   const succeeded = new Set<string>();
@@ -66,8 +55,12 @@ it('applies random log entries exactly as release 0.3 does while no newer cluste
     fuzz(seed, { ...options, entries: 400, amplifying: 0, released: true });
 });
 
-it('applies random log entries exactly as release 0.7 does, until the next level is active', async (context) => {
-  const build = await releasedBuild(context, '01d60b18');
-  for (const seed of seeds(sized({ short: 2, full: 20 })))
-    fuzz(seed, { build, features: featuresBefore('release-0.8'), entries: 400, amplifying: 0 });
-});
+// The first level is that of the second release, so a release's position is that of the next level.
+it.for(releases.map((commit, at) => [commit, levels[at]!] as const).slice(3))(
+  'applies random log entries exactly as %s does, until %s is active',
+  async ([commit, next], context) => {
+    const build = await releasedBuild(context, commit);
+    for (const seed of seeds(sized({ short: 3, full: 20 })))
+      fuzz(seed, { build, features: featuresBefore(next), entries: 400, amplifying: 0 });
+  },
+);

@@ -1,6 +1,7 @@
 /** Applies generated entries to two state machines, and checks that they agree and stay cheap. */
 
-import { createHash } from 'node:crypto';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { expect } from 'vitest';
 import { allFeatures, type Features } from '../../../../src/base/features.ts';
 import type { Outcome } from '../../../../src/engine/group/machine.ts';
@@ -10,10 +11,11 @@ import type { AuthCommand, AuthIdentity } from '../../../../src/mvcc/auth-rules.
 import { toBytes } from '../../../../src/primitives/byte-string.ts';
 import type { AppliedBatch } from '../../../../src/primitives/native/batch-runner.ts';
 import { sizeOf } from '../../../../src/primitives/native/entry-budget.ts';
-import { scanRows } from '../../../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../../src/storage/memory-ordered-store.ts';
 import { featuresBefore } from '../../../compat/features.ts';
+import { type Release, releasedCheckout } from '../../../compat/released.ts';
+import { canonical, recordsOf } from '../../../compat/state-digest.ts';
 import { EntryGenerator, type GeneratorOptions } from './generator.ts';
 import { legacyKeys } from './legacy-keys.ts';
 import { wakeUpCheck } from './wake-ups.ts';
@@ -39,7 +41,18 @@ export interface FuzzOptions extends GeneratorOptions {
 
 export const releasedFeatures: Features = featuresBefore('release-0.4');
 
-const thisBuild: Build = { KvMachine, LayeredStore, MemoryOrderedStore };
+export const thisBuild: Build = { KvMachine, LayeredStore, MemoryOrderedStore };
+
+export async function releasedBuild(
+  context: Parameters<typeof releasedCheckout>[0],
+  commit: Release = 'e5ad7aa',
+): Promise<Build> {
+  const checkout = await releasedCheckout(context, commit);
+  const files = ['kv/machine.js', 'storage/layered-store.js', 'storage/memory-ordered-store.js'];
+  const load = (file: string) => import(pathToFileURL(path.join(checkout, 'dist/src', file)).href);
+  return Object.assign({}, ...(await Promise.all(files.map(load))));
+}
+
 const tiny: KvMachineOptions = { records: { dirtyBytes: 0, generationBytes: 600 } };
 /**
  * The cost limit per entry. Without a budget, a batch that repeats a large call costs over 100 MB.
@@ -74,21 +87,6 @@ class Replica {
     for (const chunk of { [Symbol.iterator]: () => this.machine.snapshot() }) restore.chunk(chunk);
     restore.finish();
     return next;
-  }
-
-  /**
-   * A digest per record, ignoring the order of fields, which depends on when it was last parsed.
-   */
-  records(): Map<string, string> {
-    const snapshot = this.machine.recordSnapshot();
-    const digests = new Map<string, string>();
-    for (const [key, row] of scanRows(snapshot, '', '\xff', false)) {
-      const end = row.includes(10) ? row.indexOf(10) : row.length;
-      const line = canonical(JSON.parse(Buffer.from(row.subarray(0, end)).toString()));
-      digests.set(key, createHash('sha1').update(line).update(row.subarray(end)).digest('hex'));
-    }
-    snapshot.close();
-    return digests;
   }
 }
 
@@ -173,21 +171,13 @@ export function fuzz(seed: number, options: FuzzOptions): Map<string, number> {
     }
     if (generator.below(25) === 0) second = second.restored();
   }
-  expect(second.records(), `seed ${seed}`).toEqual(first.records());
+  expect(recordsOf(second.machine), `seed ${seed}`).toEqual(recordsOf(first.machine));
   return succeeded;
 }
 
 function describe(outcome: Outcome): string {
   if (!outcome.ok) return `${outcome.error}`;
   return canonical((outcome.value as Partial<AppliedBatch> | undefined)?.results ?? null);
-}
-
-function canonical(value: unknown): string {
-  return JSON.stringify(value, (_, inner: unknown) =>
-    typeof inner === 'object' && inner !== null && !Array.isArray(inner)
-      ? Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)))
-      : inner,
-  );
 }
 
 /** Enables authentication, with `root` and a user `app` who may use `app/`, queue `p` and lock `a`. */
