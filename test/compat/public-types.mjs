@@ -1,10 +1,12 @@
 /**
- * The report of released public types, `public-types.txt`. Each line is a path through the graph of
- * type-graph.mjs, then `->` and the edges that must exist there. After a release, add its types:
+ * The latest release's public types, `public-types.txt`. Each line is a path through the graph of
+ * type-graph.mjs, then `->` and the edges that must exist there. After a release, record its types instead:
  *
  *     node test/compat/public-types.mjs CHECKOUT
+ *
+ * To delete a name, remove it from the report, and add its upgrade step to the changelog.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { SymbolFlags } from 'typescript/sync';
 import { constituents, TypeGraph } from './type-graph.mjs';
@@ -98,7 +100,8 @@ function extend(graph, report) {
 
 if (process.argv[1] === import.meta.filename) {
   const graph = new TypeGraph(path.resolve(process.argv[2] ?? '.'));
-  const report = parseReport(readFileSync(reportFile, 'utf8'));
+  /** @type {Report} */
+  const report = new Map();
   extend(graph, report);
   graph.close();
   const lines = [...report].map(([at, steps]) => `${[at, '->', ...steps].join(' ')}\n`);
