@@ -31,7 +31,7 @@ export function examplesOf(project: Project): Example[] {
 }
 
 /** The fenced blocks of `ts` in a text whose first line has the number `firstLine`. */
-function fences(text: string, path: string, firstLine: number): Example[] {
+export function fences(text: string, path: string, firstLine: number): Example[] {
   return [...text.matchAll(/^```ts\n(.*?)^```/gms)].map((match) => {
     const line = firstLine + text.slice(0, match.index).split('\n').length;
     return { place: `${path}:${line}`, code: match[1] ?? '' };
