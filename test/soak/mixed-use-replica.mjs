@@ -5,6 +5,7 @@ import session from 'express-session';
 import { localSessions } from 'quorate/express-session';
 import { runService } from 'quorate/service';
 import { json, machine, map } from 'quorate/store';
+import { liveHeapBytes } from './live-heap.mjs';
 
 const [dataDir = '', bucket = ''] = process.argv.slice(2);
 /** @type {import('quorate/service').ServiceOptions} */
@@ -65,6 +66,7 @@ await runService(options, async ({ store, server }) => {
     const kibibytes = /^RssAnon:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1];
     response.json({ anonymous: Number(kibibytes) * 1024, ...process.memoryUsage() });
   });
+  app.get('/live-heap', async (_request, response) => response.json(await liveHeapBytes()));
   app.get('/unfinished', async (_request, response) =>
     response.json((await receipts.size()) + (await orders.size())),
   );

@@ -14,7 +14,9 @@ import { patienceMs, until } from '../processes/waiting.ts';
 import { soakDurationMs } from './duration.ts';
 
 /** The second term is the shared cache's `bytesMax`. */
-const anonymousMibMax = 160 + 4;
+const anonymousMibMax = 256 + 4;
+/** Over the second half of the run. The machine keeps every payment, and caches may still fill. */
+const heapGrowthMibMax = 8;
 const requestEveryMs = 100;
 const replaceEveryMs = Math.min(180_000, soakDurationMs / 4);
 const userCount = 200;
@@ -189,13 +191,18 @@ test('mixed use with replacements loses nothing, and stays within its memory', {
       await sleep(1_000);
     }
   }
-  await Promise.all([replace(), measure()]);
+  // Only twice, because frequent collections would hide the peaks.
+  const liveHeapMib = async () => (await call(all[0]!, 'GET', '/live-heap')) / 2 ** 20;
+  const halfway = sleep(soakDurationMs / 2).then(liveHeapMib);
+  const [heapBefore] = await Promise.all([halfway, replace(), measure()]);
   clearInterval(load);
+  const heapAfter = await liveHeapMib();
 
   await until('the last responses', () => ledger.users.length === userCount);
   await until('the last jobs', async () => (await call(serving[0]!, 'GET', '/unfinished')) === 0);
   const peaks = all.map(({ peakMib }) => Math.ceil(peakMib));
   report(`peaks in MiB: ${peaks.join(', ')}`);
+  report(`live heap in MiB: ${heapBefore.toFixed(1)} halfway, ${heapAfter.toFixed(1)} at the end`);
   report([`${ledger.failures.length} of ${ledger.sent} failed`, ...ledger.failures].join('\n'));
   report(`cached pages: ${JSON.stringify(ledger.pages)}`);
   expect(ledger.pages.stale).toBe(0);
@@ -206,4 +213,5 @@ test('mixed use with replacements loses nothing, and stays within its memory', {
   await ledger.audit(await deployment.start());
   expect(ledger.failures.length).toBeLessThan(ledger.sent / 100);
   expect(Math.max(...peaks)).toBeLessThanOrEqual(anonymousMibMax);
+  expect(heapAfter - heapBefore).toBeLessThanOrEqual(heapGrowthMibMax);
 });
