@@ -56,6 +56,7 @@ const serving = [
  */
 const programs = [
   'test/{backup,cli,client,compat,corruption,docs,kv,member,real-disk}/*.ci.test.ts',
+  'test/compat/stores/*.ci.test.ts',
   'test/{console,etcd,gossip}/!(lab|many-watches|serf-command).ci.test.ts',
   'test/store/{adapters,backends,operations,simulation,workflows}/*.ci.test.ts',
   'test/store/{queues,rate-limits,schedules,state-machine,topics}/*.ci.test.ts',

@@ -21,6 +21,7 @@ export const slowFiles = [
   'cli/printed-commands',
   'compat/rollback',
   'compat/upgrade',
+  'compat/stores/stores',
   'compat/cluster',
   'console/demo',
   'store/backends/worker-thread',

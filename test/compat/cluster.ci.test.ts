@@ -5,10 +5,9 @@ import { restoreCluster } from '../../src/cluster.ts';
 import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openStore, type Store } from '../../src/store.ts';
-import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
-import { fixtures } from './fixtures.ts';
+import { fixtures, readdress } from './fixtures.ts';
 import { access, encryptionKey } from './write-cluster.mjs';
 
 const patient = { ...access, thread: false, timeoutMs: patienceMs };
@@ -31,17 +30,6 @@ async function expectWhole(store: Store): Promise<void> {
   expect(await store.topic('news').publish('second')).toBe(2);
   const token = await store.lock('l', ({ fencingToken }) => fencingToken);
   expect(token).toBeGreaterThan(Number(await store.get('token')));
-}
-
-/** The recorded port may belong to another program by now. */
-async function readdress(folder: string): Promise<void> {
-  const { bucket } = await openBucket(path.join(folder, 'bucket'));
-  const { bytes, version } = (await bucket.get(recordKey))!;
-  const [port] = await freePorts(1);
-  const text = Buffer.from(bytes)
-    .toString()
-    .replace(/127\.0\.0\.1:\d+/g, `127.0.0.1:${port}`);
-  await bucket.swap(recordKey, Buffer.from(text), version);
 }
 
 const withBuckets = fixtures.slice(3);

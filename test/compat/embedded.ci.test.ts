@@ -73,19 +73,22 @@ async function expectWhole(
 describe.each(fixtures)('data written by release $release', (fixture) => {
   const { unpacked } = fixture;
 
-  test('opens as a cluster with all its groups, at new addresses', async () => {
+  test('opens with all its groups at new addresses, with one member absent, which returns later', async () => {
     const folder = unpacked('embedded');
     const names = ['a', 'b', 'c'];
     const ports = await freePorts(names.length);
     const peers = names.map((name, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
-    const members = await Promise.all(
-      names.map((name) => open({ name, dataDir: path.join(folder, name), peers, ...smallFiles })),
-    );
+    const start = (name: string) =>
+      open({ name, dataDir: path.join(folder, name), peers, ...smallFiles });
+    const members = await Promise.all(['b', 'c'].map(start));
     const opened = await Promise.all(members.map(openGroups));
     for (const groups of opened) await expectWhole(fixture, groups);
-    expect(members.map(({ id }) => id)).toEqual([1, 2, 3]);
-    expect(await opened[1]!.memory.commands.put(['new', 1])).toBe(6);
-    expect((await opened[2]!.memory.queries.all()).things.get('new')).toBe(1);
+    const returned = await start('a');
+    const groups = await openGroups(returned);
+    await expectWhole(fixture, groups);
+    expect([returned, ...members].map(({ id }) => id)).toEqual([1, 2, 3]);
+    expect(await opened[0]!.memory.commands.put(['new', 1])).toBe(6);
+    expect((await groups.memory.queries.all()).things.get('new')).toBe(1);
   });
 
   test.each(['member', 'directory'])(

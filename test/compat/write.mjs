@@ -3,7 +3,7 @@
  *
  *     node test/compat/write.mjs CHECKOUT [FOLDER]
  *
- * CHECKOUT is a built checkout of the release. `written/0.1` is from commit b2e5ee1, and is never
+ * CHECKOUT is the release's folder in `.cache/released`. `written/0.1` is from commit b2e5ee1, and is never
  * rewritten: later releases get a folder named after their commit.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,8 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { pack } from './packed.mjs';
+import { releases } from './released.ts';
+import { writeStores } from './stores/write.mjs';
 import { writeCluster } from './write-cluster.mjs';
 import { writeEmbedded } from './write-embedded.mjs';
 import { writeGossip } from './write-gossip.mjs';
@@ -32,11 +34,15 @@ export async function writeAll(checkout, target) {
     await writeGossip(await entryPoint('gossip'), folder);
     const hasCluster = existsSync(path.join(checkout, 'dist/src/cluster.js'));
     if (hasCluster) await writeCluster(checkout, path.join(folder, 'cluster'));
+    const release = releases.indexOf(/** @type {never} */ (path.basename(checkout))) + 1;
+    if (release === 0) throw new Error(`${checkout} is not named after a commit in released.ts`);
+    writeStores(checkout, release, path.join(folder, 'stores'));
     for (const name of [
       'embedded',
       'backups',
       'server',
       'gossip',
+      ...(release >= 2 ? ['stores'] : []),
       ...(hasCluster ? ['cluster'] : []),
     ]) {
       pack(path.join(folder, name), path.join(target, `${name}.packed`));
