@@ -7,7 +7,7 @@ import { behavioursOfRules, hashesBefore, hashesIfForced, readLogs } from './rep
 
 const logs = readLogs();
 
-test('the rules ask for exactly the released behaviours that have a log; write.ts records new ones', () => {
+test('the rules ask for exactly the released behaviours that have a log; `npm run record-logs` records new ones', () => {
   expect(behavioursOfRules().sort()).toEqual(Object.keys(logs).sort());
 });
 

@@ -1,7 +1,7 @@
 /**
  * Records a log for each released behaviour of the rules that has none:
  *
- *     node test/compat/old-logs/write.ts [SEEDS]
+ *     npm run record-logs [-- SEEDS]
  *
  * It takes the log from scripts.ts or from the fuzzer, shrinks it, and asks the release for its hash.
  */
