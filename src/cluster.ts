@@ -211,7 +211,7 @@ async function openBucket(
   use: BucketUse = {},
 ) {
   const spec = await withApplicationSdk(bucket, process.env);
-  return new BucketAccess(await ports.openBucket(spec, { ...use, isShared: true }), ports, {
+  return new BucketAccess(await ports.openBucket(spec, use), ports, {
     isCommand: true,
   });
 }

@@ -1,16 +1,21 @@
 /** Decides whether a caller has opted in to `cluster`, without loading the code behind it. */
+import { wrongValue } from '../base/known-options.ts';
 import type { ClusterOptions } from './options.ts';
 
 /**
- * Earlier releases ignored an option called `cluster`. So a member with a `name` opts in only if
- * `cluster` has a key that locates the cluster, even one whose value is undefined.
+ * Only undefined opts out. A mistake that is ignored would let each replica start a store of its own.
+ * @throws QuorateError `invalid-config`
  */
 export function hasCluster<Options>(
   options: Options,
 ): options is Options & { readonly cluster: ClusterOptions } {
-  if (typeof options !== 'object' || options === null || !Object.hasOwn(options, 'cluster'))
-    return false;
-  const { cluster, name } = options as { readonly cluster?: unknown; readonly name?: unknown };
-  if (!cluster) return false;
-  return name === undefined || ['bucket', 'dns'].some((key) => Object.hasOwn(Object(cluster), key));
+  if (!Object.hasOwn(Object(options), 'cluster')) return false;
+  const { cluster } = options as { readonly cluster?: unknown };
+  if (cluster === undefined) return false;
+  if (typeof cluster === 'object' && cluster !== null) return true;
+  throw wrongValue(
+    'cluster',
+    cluster,
+    "an object such as { bucket: 's3://my-bucket/shop' }, or left out",
+  );
 }

@@ -109,16 +109,11 @@ test('encryption keys are also tried without white space', async () => {
     );
 });
 
-test('a named member opts in only with a key that locates the cluster', () => {
+test('only an absent `cluster` opts out, and one that is no object is rejected', () => {
   const withName = (cluster: unknown) => ({ name: 'a', cluster });
-  const optedIn = [{ cluster: {} }, withName({ bucket: undefined }), withName({ dns: 'web' })];
-  const others = [
-    undefined,
-    null,
-    {},
-    { cluster: false },
-    Object.create({ cluster: {} }),
-    withName('prod'),
-  ];
+  const optedIn = [{ cluster: {} }, withName({ bucket: undefined }), withName({ url: './bucket' })];
+  const others = [undefined, null, {}, Object.create({ cluster: {} }), withName(undefined)];
   expect([...optedIn, ...others].filter(hasCluster)).toEqual(optedIn);
+  for (const cluster of ['prod', '', 0, null, true, false])
+    expect(() => hasCluster(withName(cluster))).toThrow('must be an object');
 });

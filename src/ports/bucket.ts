@@ -86,11 +86,8 @@ export interface BucketOptions {
 
 /** What opening a bucket must know about its user. */
 export interface BucketUse {
-  /** Whether the replicas may run on several machines, where a relative path names several buckets. */
-  readonly isShared?: boolean;
   /** Whether a missing directory is a mistake, and must not be created. */
   readonly mustExist?: boolean;
-  warn?(message: string): void;
 }
 
 /** A bucket, with the metadata that error messages and validation need. */

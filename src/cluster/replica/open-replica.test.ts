@@ -67,18 +67,6 @@ cases<[object, string]>(
   },
 );
 
-test('the bucket learns whether it is shared, and can warn', async (rig) => {
-  const openBucket: ClusterPorts['openBucket'] = async (_, { warn, isShared }) => {
-    warn!(`shared: ${isShared}`);
-    return rig.records.access.opened;
-  };
-  await openClusterBucket(
-    { ...rig.ports, openBucket },
-    { dataDir: '', secret: 'shared', cluster: { bucket: 'B' } },
-  );
-  rig.expectLog('warn: shared: true');
-});
-
 function open(rig: Rig, cluster: ClusterOptions = {}, signal?: AbortSignal) {
   const { bucket } = rig.records.access.opened;
   return openManagedMember(

@@ -7,7 +7,7 @@ import { isLoopback, parseAddress } from '../../engine/peers/address.ts';
 import { checkLinkSecurity } from '../../member/drivers/link-driver.ts';
 import type { Member } from '../../member/member.ts';
 import type { Tuning } from '../../member/startup-options.ts';
-import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../../ports/bucket.ts';
+import type { Bucket, BucketOptions, OpenedBucket } from '../../ports/bucket.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { type ClusterMemberOptions, clusterSettings, shortFailAfter } from '../options.ts';
@@ -29,10 +29,7 @@ export interface ClusterPorts extends Ports {
   readonly hostName?: string;
   readonly setAside?: SetAside;
   /** @throws QuorateError `invalid-config` */
-  openBucket?(
-    bucket: string | BucketOptions | Bucket<AbortSignal>,
-    use: BucketUse,
-  ): Promise<OpenedBucket>;
+  openBucket?(bucket: string | BucketOptions | Bucket<AbortSignal>): Promise<OpenedBucket>;
 }
 
 type ReplicaParts = Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history' | 'life'>;
@@ -92,13 +89,11 @@ export async function openClusterBucket(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
 ): Promise<BucketAccess | undefined> {
-  const { logger = ports.logger } = options;
   const given = options.cluster.bucket || undefined;
-  const use = { isShared: isAuthenticated(options), warn: (text: string) => logger.warn({}, text) };
   const opened =
     given === undefined
       ? undefined
-      : ((await ports.openBucket?.(given, use)) ?? { bucket: given as Bucket, location: 'BUCKET' });
+      : ((await ports.openBucket?.(given)) ?? { bucket: given as Bucket, location: 'BUCKET' });
   return opened && new BucketAccess(opened, ports);
 }
 

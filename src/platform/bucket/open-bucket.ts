@@ -1,6 +1,6 @@
 /** Opens the bucket that `cluster.bucket` describes. */
 
-import { existsSync, statSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { QuorateError } from '../../base/errors.ts';
@@ -23,13 +23,6 @@ import { invalidBucket, s3Settings } from './s3-settings.ts';
 /** The folders of a data directory that a replica empties when it rejoins. */
 const memberFolders = ['log', 'snapshots', 'store', 'stores'];
 
-/** The variables of each cloud's SDKs and platforms. CI runners set the excluded ones for any job. */
-const cloudVariables = {
-  s3: /^AWS_/,
-  gs: /^(GOOGLE_|GCLOUD_|GCP_|GCS_|GAE_|CLOUD_RUN_|K_SERVICE$|STORAGE_EMULATOR_HOST$)/,
-  azblob: /^(AZURE_(?!EXTENSION_|HTTP_)|CONTAINER_APP_|WEBSITE_SITE_NAME$|IDENTITY_ENDPOINT$)/,
-};
-
 /**
  * Creates a directory if it is missing. Sends no request to a remote store.
  * @param dataDir the member's directory, whose own folders cannot hold a bucket
@@ -44,7 +37,6 @@ export async function openBucket(
     const text = spec.trim();
     if (/^s3:/i.test(text) || cloudOf(text)) return openRemote({ url: text });
     const location = pathOf(text);
-    checkBareName(text, location, use);
     if (use.mustExist && !existsSync(location))
       throw new QuorateError(
         'file-not-found',
@@ -87,29 +79,15 @@ function pathOf(text: string): string {
   }
   if (text === '' || /^~(?:[\\/]|$)/.test(text))
     throw wrongValue('cluster.bucket', text, 's3://BUCKET/PREFIX, or a path without "~"');
-  return path.resolve(text);
-}
-
-/** Platforms give a service its bucket's name without a scheme, or leave a variable unexpanded. */
-function checkBareName(text: string, location: string, { isShared, warn }: BucketUse): void {
-  if (path.isAbsolute(text) || /^(\.\.?([\\/]|$)|file:)/i.test(text)) return;
-  // A connection string may have been given in place of a URL.
+  if (path.isAbsolute(text) || text.startsWith('.')) return path.resolve(text);
+  // Platforms give a service its bucket's name without a scheme, or leave a variable unexpanded.
   const shown = quotable(text);
-  const directory = shown === text ? location : 'of that name';
-  const meaning = `\`cluster.bucket\` is ${JSON.stringify(shown)}, which means the local directory ${directory}`;
-  const names = Object.keys(process.env).filter((name) => process.env[name]);
-  const urls = Object.entries(cloudVariables)
-    .filter(([, pattern]) => names.some((name) => pattern.test(name)))
-    .map(([scheme]) => `${scheme}://${shown}`);
   const advice = text.includes('$')
-    ? 'Check that its variable is expanded, or start a directory with "./"'
-    : `Write ${urls.join(' or ') || `s3://${shown}`} for a bucket, or ./${shown} for a directory`;
-  // A pod's workload identity needs no variable, as on GKE.
-  const isSlip = text.includes('$') || urls.length > 0 || names.includes('KUBERNETES_SERVICE_HOST');
-  const exists = statSync(location, { throwIfNoEntry: false })?.isDirectory();
-  if (isShared && isSlip && !exists)
-    throw invalidBucket(`${meaning}, so each machine would start a store of its own. ${advice}`);
-  warn?.(`${meaning}. Replicas that do not share it run separate stores. ${advice}`);
+    ? 'check that its variable is expanded'
+    : `write s3://${shown}, gs://${shown} or azblob://${shown} for a bucket, or ./${shown} for a directory`;
+  throw invalidBucket(
+    `\`cluster.bucket\` is ${JSON.stringify(shown)}, which is neither a URL nor a path: ${advice}`,
+  );
 }
 
 async function openDirectory(location: string, dataDir?: string): Promise<OpenedBucket> {

@@ -19,8 +19,6 @@ beforeEach(async () => {
   const [before, folder] = [process.cwd(), await temporaryDirectory()];
   process.chdir(folder.path);
   warnings.length = 0;
-  for (const name of Object.keys(process.env))
-    if (/^(AWS|AZURE|GOOGLE|GCLOUD|GCP|KUBERNETES)_/.test(name)) vi.stubEnv(name, '');
   onTestFinished(() => {
     process.chdir(before);
     return folder.remove();
@@ -106,29 +104,18 @@ test.each(['', null, false, true, {}, Promise.resolve('late')])(
 );
 
 test.each([
-  ['my-bucket', 'AWS_REGION', 's3://my-bucket'],
-  ['my-bucket/shop', 'AWS_REGION', 's3://my-bucket/shop'],
-  ['my-bucket', 'GOOGLE_APPLICATION_CREDENTIALS', 'gs://my-bucket'],
-  ['my-bucket', 'K_SERVICE', 'gs://my-bucket'],
-  ['my-bucket', 'AZURE_STORAGE_ACCOUNT', 'azblob://my-bucket'],
-  ['my-bucket', 'CONTAINER_APP_NAME', 'azblob://my-bucket'],
-  ['my-bucket', 'KUBERNETES_SERVICE_HOST', 'a store of its own'],
-  ['$(BUCKET)', 'UNRELATED', 'variable is expanded'],
-])('rejects the bare bucket name %s with %s', async (bucket, variable, advice) => {
-  vi.stubEnv(variable, 'set');
-  await expect(open({ cluster: { bucket } })).rejects.toThrow(advice);
-  expect(existsSync(bucket)).toBe(false);
-});
-
-test.each([
-  ['that exists', 'eu-west-1', 'shared', ['bucket/file']],
-  ["without a cloud's variables", '', 'shared', []],
-  ['without a secret', 'eu-west-1', undefined, []],
-])('only warns about a bare bucket name %s', async (_, region, secret, files) => {
-  vi.stubEnv('AWS_REGION', region);
-  write(files);
-  await open({ secret, cluster: { bucket: 'bucket' } });
-  expect(warnings).toContainEqual(expect.stringContaining('means the local directory'));
+  ['my-bucket', 'write s3://my-bucket, gs://my-bucket or azblob://my-bucket'],
+  ['my-bucket/shop', 'or ./my-bucket/shop for a directory'],
+  ['existing', 'or ./existing for a directory'],
+  ['$(BUCKET)', 'variable is expanded'],
+  ['s3:/my-bucket', 's3://'],
+  ['gs:my-bucket', 'gs://'],
+  ['r2://my-bucket', 's3://'],
+])('rejects the bucket %s', async (bucket, advice) => {
+  write(['existing/file']);
+  for (const secret of ['shared', undefined])
+    await expect(open({ secret, cluster: { bucket } })).rejects.toThrow(advice);
+  expect(existsSync(bucket)).toBe(bucket === 'existing');
 });
 
 test("a registry that was merged while the replica was a client has all of a member's metrics", async () => {
@@ -141,23 +128,27 @@ test("a registry that was merged while the replica was a client has all of a mem
   expect(await described(merged)).toEqual(await described(member.metricsRegistry));
   await member.close();
   await until('samples', async () => /^quorate_backup_age_seconds /m.test(await merged.metrics()));
-  expect(warnings.join()).not.toContain('local directory');
 });
 
 test.each([
   ['cluster', 's3://my-bucket/shop'],
   ['cluster', { Bucket: './bucket' }],
   ['cluster', {}],
+  ['cluster', { url: './bucket' }],
+  ['cluster', ''],
+  ['cluster', true],
   ['cluster', { bucket: 5 }],
   ['dataDir', undefined],
   ['dataDir', null],
   ['dataDir', 5],
 ])('a replica with %s: %j is rejected with the name of the option', async (name, value) => {
-  const opening = open({ name: undefined, cluster: { bucket: './bucket' }, [name]: value });
-  await expect(opening).rejects.toMatchObject({
-    code: 'invalid-config',
-    message: expect.stringContaining(name),
-  });
+  for (const member of [undefined, 'web']) {
+    const opening = open({ name: member, cluster: { bucket: './bucket' }, [name]: value });
+    await expect(opening).rejects.toMatchObject({
+      code: 'invalid-config',
+      message: expect.stringMatching(new RegExp(`${name}|bucket`)),
+    });
+  }
 });
 
 test('slips that need files or certificates stop a deploy, or leave it working', async () => {

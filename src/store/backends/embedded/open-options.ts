@@ -3,9 +3,7 @@
  * would only lengthen the application's garbage collections.
  */
 
-import { QuorateError } from '../../../base/errors.ts';
 import type { NamesOf } from '../../../base/known-options.ts';
-import { warnOnce } from '../../../base/warnings.ts';
 import { hasCluster } from '../../../cluster/has-cluster.ts';
 import type { ClusterOptions } from '../../../cluster/options.ts';
 import { type MemberOptions, memberOptionNames } from '../../../member/options.ts';
@@ -62,16 +60,7 @@ export interface ClusterStoreOptions extends Omit<OpenStoreOptions, 'name' | 'da
 export function withClusterDefaults(
   options: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
 ): Partial<OpenStoreOptions> {
-  if (!hasCluster(options)) {
-    if (Object(options).cluster !== undefined)
-      warnOnce('the option `cluster` is ignored, because it has neither `bucket` nor `dns`');
-    return options;
-  }
-  // With the name that `share` adds, such a value would be ignored, and each replica would run alone.
-  if (!hasCluster({ ...options, name: '' })) {
-    const text = "`cluster` needs a `bucket` or `dns`, such as { bucket: 's3://my-bucket/shop' }";
-    throw new QuorateError('invalid-config', text, { details: { setting: 'cluster' } });
-  }
+  if (!hasCluster(options)) return options;
   const { strict = true, admits, service } = options;
   // Clients do not share a directory: if one became its owner, no process would run the member.
   if (options.cluster.role === 'client')
