@@ -69,6 +69,7 @@ const gossipOptionNames: NamesOf<OpenGossipOptions> = {
   rpcAuthKey: true,
   snapshotPath: true,
   rejoinAfterLeave: true,
+  allowInsecure: true,
   strictSecurity: true,
   values: 'object',
   signal: 'signal',

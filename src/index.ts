@@ -21,6 +21,7 @@ import {
 } from './member/backup/restored-directory.ts';
 import { checkMemberOptions, readMemberOptions } from './member/check-options.ts';
 import { type LostMajorityReport, recoverLostMajorityOn } from './member/cluster/lost-majority.ts';
+import { checkExposure } from './member/exposure.ts';
 import { mayBeFromFirstRelease } from './member/first-release.ts';
 import type { Member } from './member/member.ts';
 import { openMemberOn } from './member/open-member.ts';
@@ -176,6 +177,7 @@ export async function openMember(
   const options = readMemberOptions(given, isExisting);
   const { dataDir, logger } = options;
   const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
+  await checkExposure(ports.streams, options);
   const isLegacy = (): boolean => mayBeFromFirstRelease(readSmallFile(dataDir, FIRST_VIEW_FILE));
   return watchingExpiry(ports, await openMemberOn(ports, options, { isLegacy }));
 }

@@ -375,6 +375,7 @@ function portsWith(logger: Logger = jsonLogger({ level: 'warn' })) {
 }
 
 const operatorOptionNames: NamesOf<OperatedServers & OperatedEmbedded> = {
+  allowInsecure: true,
   ...storeOptionNames,
   endpoints: 'list',
   tls: 'object',

@@ -132,7 +132,8 @@ function configOf(flags: ParsedFlags<typeof kinds>['flags']): GossipConfig {
     tags: Object.fromEntries(flags.tag.map(splitTag)),
     ...(rpc === 'none' ? {} : { rpc }),
     rejoinAfterLeave: flags.rejoin,
-    strictSecurity: flags['strict-security'],
+    // Serf listens without a key.
+    ...(flags['strict-security'] ? { strictSecurity: true } : { allowInsecure: true }),
   };
 }
 

@@ -13,6 +13,7 @@ const operatorKinds = {
   bucket: 'text',
   user: 'text',
   password: 'text',
+  'allow-insecure': 'switch',
   timeout: 'text',
   json: 'switch',
 } as const;
@@ -24,6 +25,7 @@ export const operatorUsage = `  --endpoints URL,…      Quorate or etcd servers
   --secret-file FILE     file with the embedded members' secret, if one is set; may be repeated
   --secret-env NAME      variable with that secret (default: QUORATE_SECRET; with --bucket, also STORE_SECRET)
   --user NAME:PASSWORD   credentials (or ETCDCTL_USER); --password may be given separately
+  --allow-insecure       send that password to another host without TLS
   --ca-file, --cert-file, --key-file FILE   PEM files for TLS
   --timeout 5s           request timeout
   --json                 print JSON`;
@@ -105,6 +107,7 @@ async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator
   return connectOperator({
     endpoints: endpoints.map((each) => (each.includes('://') ? each : `${scheme}://${each}`)),
     ...(tls === undefined ? {} : { tls }),
+    allowInsecure: flags['allow-insecure'],
     ...(user === undefined
       ? {}
       : { user: userOf(user, flags.password ?? environmentValue('PASSWORD')) }),

@@ -25,7 +25,7 @@ test.each(['host:65536', 'host:x', '[host]:1', '[::1', 'a b', '1:2:3:'])(
 );
 
 test('classifies loopback and wildcard hosts, and formats IPv6 addresses', () => {
-  expect(['127.9.9.9', '::1', 'localhost'].every(isLoopback)).toBe(true);
+  expect(['127.9.9.9', '::1', '::ffff:127.0.0.1', 'localhost'].every(isLoopback)).toBe(true);
   expect(['10.0.0.1', '::2', '0.0.0.0', 'example.org'].some(isLoopback)).toBe(false);
   expect(['0.0.0.0', '::'].every(isWildcard)).toBe(true);
   expect(['127.0.0.1', '::1', 'host'].some(isWildcard)).toBe(false);

@@ -3,7 +3,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { quotable } from '../base/quoting.ts';
 import type { Address } from '../ports/streams.ts';
-import { parseIp } from '../swim/wire/ip.ts';
+import { isMapped, parseIp } from '../swim/wire/ip.ts';
 
 /** Serf's port for gossip. */
 export const gossipPort = 7946;
@@ -57,7 +57,7 @@ export function formatAddress(address: Address): string {
 export function isLoopback(host: string): boolean {
   const bytes = parseIp(host);
   if (bytes === undefined) return host === 'localhost';
-  if (bytes.length === 4) return bytes[0] === 127;
+  if (bytes.length === 4 || isMapped(bytes)) return bytes.at(-4) === 127;
   return bytes.subarray(0, 15).every((byte) => byte === 0) && bytes[15] === 1;
 }
 

@@ -56,7 +56,12 @@ export interface GossipConfig {
   readonly snapshotPath?: string;
   /** Rejoins on restart even after a graceful leave. Default false. */
   readonly rejoinAfterLeave?: boolean;
-  /** Rejects unencrypted non-loopback addresses instead of warning. Default false. */
+  /**
+   * Gossips beyond loopback without a key, or serves the RPC there without `rpcAuthKey`. Anyone who can
+   * reach the agent can then join and send commands. Default false.
+   */
+  readonly allowInsecure?: boolean;
+  /** @hidden Also rejects an RPC address beyond loopback that has an `rpcAuthKey`. */
   readonly strictSecurity?: boolean;
   /** Limits of the shared values. Default: see {@link ValuesConfig}. */
   readonly values?: ValuesConfig;

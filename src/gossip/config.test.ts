@@ -38,9 +38,16 @@ test.each(invalid)('the invalid gossip options %j are rejected with invalid-conf
   );
 });
 
-test('binding to a non-loopback address without encryption causes a warning, or an error with strictSecurity', () => {
+test('a non-loopback address needs a key or allowInsecure', () => {
   const bind = '10.0.0.1:7946';
-  expect(resolveConfig({ bind }, 'm').warnings).toHaveLength(1);
+  const rpc = '10.0.0.1:7373';
+  for (const open of [{ bind }, { rpc }, { rpc: '127.0.0.1:0', rpcAuthKey: '' }]) {
+    expect(() => resolveConfig(open, 'm')).toThrow('allowInsecure');
+    expect(resolveConfig({ ...open, allowInsecure: true }, 'm').warnings).toHaveLength(1);
+  }
+  expect(resolveConfig({ rpc, rpcAuthKey: 'key' }, 'm').warnings).toHaveLength(1);
+  expect(() => resolveConfig({ rpc, rpcAuthKey: null as never }, 'm')).toThrow('must be text');
+  expect(() => resolveConfig({ strictSecurity: false }, 'm')).toThrow('allowInsecure');
   expect(resolveConfig({ bind, key: new Uint8Array(32) }, 'm').warnings).toEqual([]);
   const strict = { strictSecurity: true };
   expect(() => resolveConfig({ bind, ...strict }, 'm')).toThrow(

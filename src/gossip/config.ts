@@ -49,7 +49,7 @@ export interface ResolvedConfig {
   readonly warnings: readonly string[];
 }
 
-/** Checks `config`. Throws `invalid-config`, or `insecure-listener` under strict security. */
+/** Checks `config`. Throws `invalid-config` or `insecure-listener`. */
 export function resolveConfig(config: GossipConfig, hostName: string): ResolvedConfig {
   const name = validText(config.name ?? hostName);
   if (name.length < 1 || name.length > nameCharactersMax) {
@@ -148,23 +148,32 @@ function checkSecurity(
   rpc: Address | undefined,
   encrypted: boolean,
 ): string[] {
+  if (config.strictSecurity === false)
+    throw invalid('`strictSecurity` cannot be false: set allowInsecure: true instead');
+  if (config.rpcAuthKey !== undefined && typeof config.rpcAuthKey !== 'string')
+    throw invalid('`rpcAuthKey` must be text');
   const faults: string[] = [];
   if (!isLoopback(bind.host) && !encrypted) {
     faults.push(
       `gossip on ${bind.host} has no encryption key: anyone who can reach it can join and send commands`,
     );
   }
-  if (rpc !== undefined && !isLoopback(rpc.host)) {
-    const missing = config.rpcAuthKey === undefined ? ' and no auth key' : '';
-    faults.push(`the agent RPC on ${rpc.host} has no encryption${missing}`);
-  }
-  if (rpc !== undefined && config.rpcAuthKey === '') {
+  const isRpcExposed = rpc !== undefined && !isLoopback(rpc.host);
+  if (isRpcExposed && config.rpcAuthKey === undefined)
+    faults.push(`the agent RPC on ${rpc.host} has no encryption and no auth key`);
+  if (rpc !== undefined && config.rpcAuthKey === '')
     faults.push('rpcAuthKey is empty, so any RPC client can authenticate');
-  }
-  if (config.strictSecurity === true && faults.length > 0) {
-    throw new QuorateError('insecure-listener', faults.join('; '), { details: { faults } });
-  }
-  return faults;
+  const isOpen = faults.length > 0;
+  if (isRpcExposed && config.rpcAuthKey !== undefined)
+    faults.push(`the agent RPC on ${rpc.host} has no encryption`);
+  if (
+    config.strictSecurity === true ? faults.length === 0 : !isOpen || config.allowInsecure === true
+  )
+    return faults;
+  const advice = config.strictSecurity
+    ? ''
+    : '. Set a key, or allowInsecure: true on a private network';
+  throw new QuorateError('insecure-listener', faults.join('; ') + advice, { details: { faults } });
 }
 
 function inRange(what: string, value: number, min: number, max: number): void {

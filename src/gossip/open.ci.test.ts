@@ -246,10 +246,10 @@ describe('encryption', () => {
     });
     await expect(open('a', { key: '' })).rejects.toMatchObject({ code: 'invalid-config' });
     const emptyAuthKey = { rpc: '127.0.0.1:0', rpcAuthKey: '' };
-    await expect(open('a', { ...emptyAuthKey, strictSecurity: true })).rejects.toMatchObject({
+    await expect(open('a', emptyAuthKey)).rejects.toMatchObject({
       code: 'insecure-listener',
     });
-    await (await open('a', emptyAuthKey)).close();
+    await (await open('a', { ...emptyAuthKey, allowInsecure: true })).close();
     // `key` initializes the file, so the next start needs only the file.
     const key = createGossipKey();
     await (await open('a', { keyringPath, key })).close();

@@ -93,6 +93,11 @@ export interface MemberOptions {
   /** Mutual TLS. Certificate files are reloaded when they change. Default: none. */
   readonly tls?: LinkTls;
   /**
+   * Listens beyond loopback without `secret` or `tls`. Anyone who can reach the member can then read and
+   * change everything, so use it only on a private network. `cluster` never allows that. Default false.
+   */
+  readonly allowInsecure?: boolean;
+  /**
    * Handles connections to the peer listener that use another protocol. The stream still delivers
    * the first bytes that the client sent. Default: none.
    */
@@ -143,6 +148,7 @@ export const memberOptionNames: NamesOf<MemberOptions> = {
   tags: 'object',
   secret: true,
   tls: true,
+  allowInsecure: true,
   service: 'function',
   logger: 'logger',
   requestTimeoutMs: 'number',

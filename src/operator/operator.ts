@@ -13,6 +13,7 @@ import { EtcdBackend } from '../store/backends/etcd/etcd-backend.ts';
 import type { EtcdPorts } from '../store/backends/etcd/etcd-connections.ts';
 import { RemoteBackend } from '../store/backends/remote-backend.ts';
 import type { StoreOptions } from '../store/backends/store-options.ts';
+import { refusePlain } from '../store/connect.ts';
 import { spaceUsage } from '../store/runtime/space-usage.ts';
 import { Store } from '../store/store.ts';
 import { EtcdOperation } from './etcd-operation.ts';
@@ -41,6 +42,8 @@ export interface OperatedServers extends StoreOptions {
    */
   readonly tls?: Credentials;
   readonly user?: { readonly name: string; readonly password: string };
+  /** Allows sending the password to an `http://` endpoint on another machine. Default false. */
+  readonly allowInsecure?: boolean;
 }
 
 type OperatorPorts = EtcdPorts & { readonly random: Random; readonly logger: Logger };
@@ -52,6 +55,7 @@ export function operateServers(
 ): Operator {
   const { endpoints: urls, tls: credentials = {}, user } = options;
   const endpoints = parseClientUrls(urls, 'endpoints');
+  if (user !== undefined && options.allowInsecure !== true) endpoints.forEach(refusePlain);
   const target = { endpoints, tls: { credentials, protocols: ['h2'] }, user };
   return operator(new EtcdOperation(ports, target), new EtcdBackend(ports, target), options);
 }

@@ -31,8 +31,8 @@ export interface ConnectStoreOptions extends StoreOptions {
   /** Credentials for a cluster with authentication enabled. Default: none. */
   readonly user?: { readonly name: string; readonly password: string };
   /**
-   * Allows `http://` endpoints on other machines without a `user`. Anyone who can reach them can read
-   * and write every key, so use it only on a private network. Default false.
+   * Allows `http://` endpoints on other machines. Values and passwords then cross the network in
+   * the clear, so use it only on a private network. Default false.
    */
   readonly allowInsecure?: boolean;
   /** A pino-style logger. Default: warnings and errors as JSON lines on stderr. */
@@ -73,7 +73,7 @@ export function connectStoreOn(
   if (endpoints.length === 0) {
     throw new QuorateError('invalid-config', 'endpoints: at least one is required');
   }
-  if (user === undefined && options.allowInsecure !== true) endpoints.forEach(refuseBare);
+  if (options.allowInsecure !== true) endpoints.forEach(refusePlain);
   const plain = endpoints.find(({ secure }) => !secure);
   if (options.tls !== undefined && plain !== undefined) {
     const text = `"tls" is set, but ${plain.url} does not use TLS: use https or unixs`;
@@ -114,10 +114,9 @@ function urlsOf(endpoints: string | readonly string[] = []): string[] {
     .map((text) => (text.includes('://') ? text : `http://${text}`));
 }
 
-function refuseBare({ url, address, secure }: Endpoint): void {
+/** @throws QuorateError `insecure-listener` */
+export function refusePlain({ url, address, secure }: Endpoint): void {
   if (secure || isLoopback(address.host)) return;
-  const text =
-    `${url} is an unencrypted connection to another host: use https or a user with a ` +
-    'password, or set allowInsecure: true on a private network';
+  const text = `${url} is an unencrypted connection to another host: use https, or set allowInsecure: true (--allow-insecure) on a private network`;
   throw new QuorateError('insecure-listener', text, { details: { url } });
 }

@@ -85,7 +85,7 @@ async function open(): Promise<Member> {
   const { name, peers, data } = flags;
   try {
     mkdirSync(data, { recursive: true, mode: 0o700 });
-    return await openMember({ name, peers, dataDir: data, requestTimeoutMs });
+    return await openMember({ name, peers, dataDir: data, requestTimeoutMs, allowInsecure: true });
   } catch (error) {
     const { code, message } = error as Error & { code?: string };
     console.error(code === undefined ? message : `${code}: ${message}`);

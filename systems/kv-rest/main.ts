@@ -22,6 +22,7 @@ try {
     dataDir: flags.stateDir,
     listen: flags.raft,
     advertise: flags.raft,
+    allowInsecure: true,
     tags: { api: flags.api },
     signal: closing.signal,
     ...(flags.join === flags.raft ? {} : { join: [flags.join] }),

@@ -27,6 +27,7 @@ let state: State = firstState;
 const gossip = await openGossip({
   name,
   bind: `${address}:${gossipPort}`,
+  allowInsecure: true,
   tags: { http: String(httpPort) },
 });
 gossip.answer('one-value', () => `${state.value} ${state.generation}`);

@@ -38,6 +38,7 @@ try {
     dataDir: data,
     listen: own.Endpoint,
     advertise: own.Endpoint,
+    allowInsecure: true,
     service: (stream) => serve(stream, handler),
     signal: stopped.signal,
     ...(joins ? { join: others } : { peers }),

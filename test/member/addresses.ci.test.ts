@@ -62,7 +62,12 @@ describe('a member that listens on all addresses', () => {
 
   test('can be joined at its advertised address', async () => {
     const dir = await folder();
-    const a = await open({ name: 'a', dataDir: `${dir}/a`, listen: '0.0.0.0:0' });
+    const a = await open({
+      name: 'a',
+      dataDir: `${dir}/a`,
+      listen: '0.0.0.0:0',
+      allowInsecure: true,
+    });
     await until('its address', () => addressOf(a, 'a') !== undefined);
     expect(addressOf(a, 'a')).not.toContain('0.0.0.0');
     const b = await open({ name: 'b', dataDir: `${dir}/b`, join: [addressOf(a, 'a')!] });

@@ -36,7 +36,7 @@ export function isWildcard(host: string): boolean {
 
 /** Whether the host is a loopback address. */
 export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
+  return /^(localhost|(0:){7}1|(::ffff:)?127\.\d+\.\d+\.\d+)$/.test(canonical(host));
 }
 
 /**

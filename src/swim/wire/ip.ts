@@ -83,7 +83,7 @@ function parseIpv6(text: string): Uint8Array | undefined {
   return isMapped(bytes) ? bytes.slice(12) : bytes;
 }
 
-function isMapped(bytes: Uint8Array): boolean {
+export function isMapped(bytes: Uint8Array): boolean {
   return bytes.length === 16 && mappedPrefix.every((byte, index) => bytes[index] === byte);
 }
 

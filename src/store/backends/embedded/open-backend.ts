@@ -6,9 +6,9 @@ import { hasCluster } from '../../../cluster/has-cluster.ts';
 import type { ClusterOptions } from '../../../cluster/options.ts';
 import type { ClusterPorts } from '../../../cluster/replica/open-replica.ts';
 import { identityPath } from '../../../engine/log/identity.ts';
-import { isLoopback, parseAddress } from '../../../engine/peers/address.ts';
 import { caughtUp } from '../../../kv/caught-up.ts';
 import { openKv } from '../../../kv/open-kv.ts';
+import { checkExposure } from '../../../member/exposure.ts';
 import type { Member } from '../../../member/member.ts';
 import { openMemberOn } from '../../../member/open-member.ts';
 import type { MemberOptions } from '../../../member/options.ts';
@@ -45,7 +45,7 @@ export async function openBackend(
 ): Promise<Backend> {
   checkNumber('blockedMsMax', options.blockedMsMax);
   checkNumber('directoryWaitMs', options.directoryWaitMs);
-  if (!hasCluster(options)) checkExposure(options);
+  if (!hasCluster(options)) await checkExposure(given.streams, options);
   checkNumber('quotaBytes', options.quotaBytes, { min: 1 });
   checkNumber('diskBytesMax', options.diskBytesMax, { min: diskBytesMin });
   const ports = withDiskBudget(given, options.diskBytesMax);
@@ -165,15 +165,4 @@ async function serveStore(
   const { clock, random } = ports;
   member.onStoreCall(serveStoreCalls(kv, clock, member.closed));
   return new KvBackend({ clock, random, logger, kv, member, connectSuccessors });
-}
-
-/** Without authentication, anyone who can reach the member could read and write every key. */
-function checkExposure({ name, peers, listen, listenAlso = [], secret, tls }: MemberOptions): void {
-  if (secret !== undefined || tls !== undefined) return;
-  const own = peers?.find((peer) => peer.name === name)?.address;
-  for (const address of [listen ?? own ?? '127.0.0.1:0', ...listenAlso]) {
-    if (isLoopback(parseAddress(address).host)) continue;
-    const text = `${address} can be reached by other machines: give all members the same "secret", or "tls"`;
-    throw new QuorateError('insecure-listener', text, { details: { address } });
-  }
 }
