@@ -1,8 +1,7 @@
 /** What `quorate init` prints must work where it is used. */
 import fs from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
-import { parse, parseAllDocuments } from 'yaml';
-import { connectStore } from '../store.ts';
+import { parseAllDocuments } from 'yaml';
 import { composeFile, dockerfile, kubernetesFile, systemdUnit } from './init-files.ts';
 import { findInstallation } from './installation.ts';
 
@@ -15,18 +14,6 @@ const deployed = {
   hiddenPaths: [],
 };
 afterEach(() => void vi.restoreAllMocks());
-
-test.each([composeFile, kubernetesFile])(
-  'connectStore() accepts the example options printed in the generated Compose or Kubernetes file (%#)',
-  async (file) => {
-    const calls = [...file(deployed).matchAll(/connectStore\((.*)\)/g)].map((match) =>
-      parse(match[1]!),
-    );
-    // A store connects on its first request, so nothing is dialed.
-    for (const options of calls) await connectStore(options).close();
-    expect(() => connectStore({ endpoints: calls.at(-1).endpoints })).toThrow(/allowInsecure/);
-  },
-);
 
 test.each(['123', '1e3', '1e', 'true', 'no', 'null'])(
   'the name %s stays a string in YAML',

@@ -38,8 +38,8 @@ export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   g
   Examples: quorate init kubernetes --app --name shop --image registry.example/shop:1 --bucket s3://my-bucket/shop
             quorate init compose --app --out compose.yaml
             quorate init compose --out compose.yaml
-            quorate init kubernetes --image registry.example/quorate:1 | kubectl apply -f -
-            quorate init systemd --name a --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380`;
+            quorate init kubernetes --image registry.example/quorate:1 --out quorate.yaml
+            quorate init systemd --name a --initial-cluster a=https://10.0.0.1:2380,b=https://10.0.0.2:2380`;
 
 const kinds = {
   name: 'text',

@@ -1,14 +1,17 @@
 /**
  * The files that `quorate init` generates start a working cluster, as judged by their own probes.
  */
-import { spawn, spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { execSync, spawn, spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path, { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
+import { connectStore } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const undo: (() => unknown)[] = [];
@@ -34,23 +37,30 @@ function written(...args: string[]): string {
   return stdout;
 }
 
-/** Starts these members locally, replacing only host names and directories. */
-async function start(members: readonly Environment[]): Promise<readonly string[]> {
+/**
+ * Creates the certificates as the file's header says, and starts these members locally. Only addresses
+ * and directories are replaced.
+ */
+async function start(file: string, members: readonly Environment[]) {
   const directory = await temporaryDirectory();
   undo.push(() => directory.remove());
-  const ports = await freePorts(2 * members.length);
+  for (const [, command] of file.matchAll(/^# +((?:mkdir|openssl) .*)$/gm))
+    execSync(command!, { cwd: directory.path, stdio: 'pipe' });
+  const ports = await freePorts(3 * members.length);
   const hostOf = (env: Environment): string => new URL(env.ETCD_ADVERTISE_CLIENT_URLS!).host;
   const peerOf = (env: Environment): string => new URL(env.ETCD_INITIAL_ADVERTISE_PEER_URLS!).host;
-  return members.map((env, at) => {
-    const [client, peer] = [ports[2 * at], ports[2 * at + 1]];
+  const started = members.map((env, at) => {
+    const [client, peer, probe] = ports.slice(3 * at);
     const moved = Object.entries(env).map(([name, value]) => {
       let text = value;
       for (const [other, each] of members.entries()) {
-        text = text.replaceAll(hostOf(each), `127.0.0.1:${ports[2 * other]}`);
-        text = text.replaceAll(peerOf(each), `127.0.0.1:${ports[2 * other + 1]}`);
+        text = text.replaceAll(hostOf(each), `127.0.0.1:${ports[3 * other]}`);
+        text = text.replaceAll(peerOf(each), `127.0.0.1:${ports[3 * other + 1]}`);
       }
       text = text.replace('[::]:2379', `127.0.0.1:${client}`);
       text = text.replace('[::]:2380', `127.0.0.1:${peer}`);
+      text = text.replace(/:2381$/, `:${probe}`);
+      if (name.endsWith('_FILE')) text = join(directory.path, 'tls', path.basename(text));
       return [name, name === 'ETCD_DATA_DIR' ? join(directory.path, String(at)) : text];
     });
     const child = spawn(process.execPath, [program, 'serve'], {
@@ -64,18 +74,48 @@ async function start(members: readonly Environment[]): Promise<readonly string[]
           if (!child.kill('SIGKILL')) resolve(undefined);
         }),
     );
-    return `http://127.0.0.1:${client}`;
+    return { client: `127.0.0.1:${client}`, probe: `${probe}`, advertised: hostOf(env) };
   });
+  const read = (name: string): string => readFileSync(join(directory.path, name), 'utf8');
+  return { started, read };
 }
 
-async function untilReady(urls: readonly string[], page: string): Promise<void> {
+async function untilReady(urls: readonly string[]): Promise<void> {
   const isReady = async (url: string): Promise<boolean> =>
-    (await fetch(`${url}${page}`).catch(() => undefined))?.ok === true;
+    (await fetch(`${url}/readyz`).catch(() => undefined))?.ok === true;
   await until('all are ready', async () => (await Promise.all(urls.map(isReady))).every(Boolean));
 }
 
+/** The probes pass, and the printed call connects, but not without its certificate. */
+async function expectWorking(
+  file: string,
+  members: readonly Environment[],
+  probes: readonly (readonly string[])[],
+): Promise<void> {
+  const { started, read } = await start(file, members);
+  await untilReady(started.map(({ probe }) => `http://127.0.0.1:${probe}`));
+  const { client, probe } = started[0]!;
+  for (const [node, flag, script] of probes)
+    expect(await exitCode(node!, [flag!, script!.replace('2381', probe)])).toBe(0);
+  const [node, flag, script] = probes[0]!;
+  expect(await exitCode(node!, [flag!, script!.replace('2381', client.split(':')[1]!)])).toBe(1);
+
+  const { endpoints, tls } = new Function('read', `return ${/connectStore(.*)/.exec(file)![1]}`)(
+    read,
+  );
+  const certificate = new X509Certificate(read('tls/member.crt'));
+  for (const url of [endpoints, ...started.map(({ advertised }) => `https://${advertised}`)])
+    expect(certificate.checkHost(new URL(url).hostname)).toBeDefined();
+  const options = { endpoints: `https://${client}`, logger: silentLogger };
+  await using store = connectStore({ ...options, tls, timeoutMs: patienceMs });
+  await store.put('key', 'value');
+  await using stranger = connectStore({ ...options, tls: { authorities: tls.authorities } });
+  await expect(stranger.get('key', { timeoutMs: 1_000 })).rejects.toThrow();
+}
+
 test('`quorate init compose` generates services whose settings start a working cluster', async () => {
-  const { services, volumes } = parse(written('compose'), { merge: true });
+  const file = written('compose');
+  const { services, volumes } = parse(file, { merge: true });
   expect(Object.keys(services)).toEqual(['quorate-1', 'quorate-2', 'quorate-3']);
   const all = Object.values(services as Readonly<Record<string, Service>>);
   for (const { command, healthcheck, volumes: mounts } of all) {
@@ -83,17 +123,13 @@ test('`quorate init compose` generates services whose settings start a working c
     expect(healthcheck).toMatchObject({ test: expect.arrayContaining(['CMD', 'node']) });
     expect(Object.keys(volumes)).toContain(mounts[1]!.split(':')[0]);
   }
-  const urls = await start(all.map(({ environment }) => environment));
-  await untilReady(urls, '/readyz');
-  // The health check assumes the container's port, so substitute the local one.
-  const [, node, flag, script] = all[0]!.healthcheck.test;
-  const asked = script!.replace('http://127.0.0.1:2379', urls[0]!);
-  expect(await exitCode(node!, [flag!, asked])).toBe(0);
-  expect(await exitCode(node!, [flag!, script!.replace('2379', '9')])).toBe(1);
+  const members = all.map(({ environment }) => environment);
+  await expectWorking(file, members, [all[0]!.healthcheck.test.slice(1)]);
 });
 
 test('`quorate init kubernetes` generates a StatefulSet whose settings start a working cluster', async () => {
-  const documents = parseAllDocuments(written('kubernetes', '--name', 'store'));
+  const file = written('kubernetes', '--name', 'store');
+  const documents = parseAllDocuments(file);
   const all = documents.map((each) => each.toJS());
   expect(all.map(({ kind }) => kind)).toEqual([
     ...['Service', 'Service', 'PodDisruptionBudget', 'StatefulSet'],
@@ -108,10 +144,13 @@ test('`quorate init kubernetes` generates a StatefulSet whose settings start a w
     }
     return env;
   });
-  const urls = await start(members);
-  await untilReady(urls, container.readinessProbe.httpGet.path);
-  await untilReady(urls, container.livenessProbe.httpGet.path);
-  await untilReady(urls, container.startupProbe.httpGet.path);
+  expect(file).toContain(`create secret generic ${template.spec.volumes[0].secret.secretName} `);
+  const probes = [container.readinessProbe, container.livenessProbe, container.startupProbe];
+  await expectWorking(
+    file,
+    members,
+    probes.map(({ exec }) => exec.command),
+  );
 });
 
 test('`quorate init systemd` generates a unit file that passes `systemd-analyze verify`', async (context) => {
@@ -119,14 +158,25 @@ test('`quorate init systemd` generates a unit file that passes `systemd-analyze 
   undo.push(() => directory.remove());
   const cluster = 'a=http://10.0.0.1:2380,b=http://10.0.0.2:2380';
   const unit = written('systemd', '--name', 'a', '--initial-cluster', cluster);
-  expect(unit).toContain(`Environment=ETCD_INITIAL_CLUSTER=${cluster}`);
-  expect(unit).toContain('Environment=ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380');
-  const lone = written('systemd');
-  const env = [...lone.matchAll(/^Environment=(\w+)=(.*)$/gm)].map(([, name, value]) => [
-    name,
-    value,
+  const secure = cluster.replaceAll('http:', 'https:');
+  expect(unit).toContain(`Environment=ETCD_INITIAL_CLUSTER=${secure}`);
+  expect(unit).toContain('Environment=ETCD_LISTEN_PEER_URLS=https://10.0.0.1:2380');
+  expect(unit).toContain('subjectAltName=IP:10.0.0.1,IP:10.0.0.2');
+  const settingsIn = (text: string): Environment =>
+    Object.fromEntries(
+      [...text.matchAll(/^Environment=(\w+)=(.*)$/gm)].map(([, name, value]) => [name, value]),
+    );
+  const other = written('systemd', '--name', 'b', '--initial-cluster', cluster);
+  const probed = { ETCD_LISTEN_METRICS_URLS: 'http://127.0.0.1:2381' };
+  const pair = await start(
+    unit,
+    [unit, other].map((each) => ({ ...settingsIn(each), ...probed })),
+  );
+  const lone = await start('', [settingsIn(written('systemd'))]);
+  await untilReady([
+    ...pair.started.map(({ probe }) => `http://127.0.0.1:${probe}`),
+    `http://${lone.started[0]!.client}`,
   ]);
-  await untilReady(await start([Object.fromEntries(env)]), '/readyz');
   const file = join(directory.path, 'quorate.service');
   writeFileSync(file, unit);
   const verified = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
