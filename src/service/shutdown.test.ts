@@ -29,7 +29,9 @@ test.each([
       seen[name] = clock.monotonicMs() - signalAtMs;
     };
     Object.assign(store.core, { leavesCluster: true });
-    vi.spyOn(store, 'flush').mockImplementation(note('flushedMs'));
+    vi.spyOn(store.core.client.backend, 'flush').mockImplementation(() =>
+      note('flushedMs')().then(() => true),
+    );
     vi.spyOn(store, 'close').mockImplementationOnce(note('closedMs'));
     const deadlines = deadlinesOf({ drainMs });
     await new Shutdown(store, clock, deadlines).stopWork(deadlines, {

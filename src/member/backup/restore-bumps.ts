@@ -31,9 +31,9 @@ export interface RestoreBumps {
    * because they cannot each go by their own clock: the error names the value to pass. Default 0.
    */
   readonly bumpRevision?: number;
-  /** @hidden Always so. */
+  /** @hidden The history is always dropped. Default true. */
   readonly markCompacted?: boolean;
-  /** @hidden Added to what each term is raised by anyway. */
+  /** @hidden Added to what each term is raised by anyway. Default 0. */
   readonly bumpTerm?: number;
 }
 

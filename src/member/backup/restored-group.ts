@@ -45,7 +45,7 @@ export interface RestoreHost {
 export interface RestoreGroupOptions extends RequestOptions {
   /** The group to restore from the backup. Default: its only group. */
   readonly group?: string;
-  /** @hidden Added to what the group's term is raised by anyway. */
+  /** @hidden Added to what the group's term is raised by anyway. Default 0. */
   readonly bumpTerm?: number;
 }
 
