@@ -61,7 +61,7 @@ export interface GossipConfig {
    * reach the agent can then join and send commands. Default false.
    */
   readonly allowInsecure?: boolean;
-  /** @hidden Also rejects an RPC address beyond loopback that has an `rpcAuthKey`. */
+  /** @hidden Also rejects an RPC address beyond loopback that has an `rpcAuthKey`. Default: it only warns. */
   readonly strictSecurity?: boolean;
   /** Limits of the shared values. Default: see {@link ValuesConfig}. */
   readonly values?: ValuesConfig;

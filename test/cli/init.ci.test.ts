@@ -14,6 +14,7 @@ import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
+const lacksOpenssl = spawnSync('openssl', ['version']).status !== 0;
 const undo: (() => unknown)[] = [];
 afterEach(async () => {
   for (const each of undo.splice(0).reverse()) await each();
@@ -113,7 +114,8 @@ async function expectWorking(
   await expect(stranger.get('key', { timeoutMs: 1_000 })).rejects.toThrow();
 }
 
-test('`quorate init compose` generates services whose settings start a working cluster', async () => {
+test('`quorate init compose` generates services whose settings start a working cluster', async (context) => {
+  context.skip(lacksOpenssl, 'needs openssl');
   const file = written('compose');
   const { services, volumes } = parse(file, { merge: true });
   expect(Object.keys(services)).toEqual(['quorate-1', 'quorate-2', 'quorate-3']);
@@ -127,7 +129,8 @@ test('`quorate init compose` generates services whose settings start a working c
   await expectWorking(file, members, [all[0]!.healthcheck.test.slice(1)]);
 });
 
-test('`quorate init kubernetes` generates a StatefulSet whose settings start a working cluster', async () => {
+test('`quorate init kubernetes` generates a StatefulSet whose settings start a working cluster', async (context) => {
+  context.skip(lacksOpenssl, 'needs openssl');
   const file = written('kubernetes', '--name', 'store');
   const documents = parseAllDocuments(file);
   const all = documents.map((each) => each.toJS());
@@ -154,6 +157,7 @@ test('`quorate init kubernetes` generates a StatefulSet whose settings start a w
 });
 
 test('`quorate init systemd` generates a unit file that passes `systemd-analyze verify`', async (context) => {
+  context.skip(lacksOpenssl, 'needs openssl');
   const directory = await temporaryDirectory();
   undo.push(() => directory.remove());
   const cluster = 'a=http://10.0.0.1:2380,b=http://10.0.0.2:2380';

@@ -95,7 +95,7 @@ export class AgentWorld {
       snapshotPath: 'snapshot',
       retryJoin: { addresses: ['m0', 'm1'], intervalMs: 2_000 },
     };
-    openGossipOn(host, config).then(
+    openGossipOn(host, { allowInsecure: true, ...config }).then(
       (gossip) => {
         if (this.world.node(name).starts !== starts) return;
         this.agents.set(name, gossip);

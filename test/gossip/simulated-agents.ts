@@ -41,7 +41,7 @@ export class SimulatedAgents {
       hostName: machine,
       runtime: {},
     };
-    return openGossipOn(host, { bind: this.address(machine), ...config });
+    return openGossipOn(host, { bind: this.address(machine), allowInsecure: true, ...config });
   }
 
   /** Opens an agent that joins the agents on `seeds`, and waits for it. */

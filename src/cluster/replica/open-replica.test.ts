@@ -6,12 +6,7 @@ import type { ClusterOptions } from '../options.ts';
 import { ReplicaDirectory } from './directory.ts';
 import { KnownHistory } from './history.ts';
 import { Lifecycle } from './lifecycle.ts';
-import {
-  type ClusterPorts,
-  openClusterBucket,
-  openManagedMember,
-  openReplica,
-} from './open-replica.ts';
+import { type ClusterPorts, openManagedMember, openReplica } from './open-replica.ts';
 
 const tuning = { log: { segmentBytes: 2 ** 16, firstSegmentBytes: 2 ** 16, reserveBytes: 0 } };
 const insecure = 'insecure-listener: `cluster` needs the same `secret`';

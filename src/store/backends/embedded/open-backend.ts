@@ -11,7 +11,6 @@ import { openKv } from '../../../kv/open-kv.ts';
 import { checkExposure } from '../../../member/exposure.ts';
 import type { Member } from '../../../member/member.ts';
 import { openMemberOn } from '../../../member/open-member.ts';
-import type { MemberOptions } from '../../../member/options.ts';
 import type { Tuning } from '../../../member/startup-options.ts';
 import type { Ports } from '../../../ports/ports.ts';
 import { sleep } from '../../../ports/sleep.ts';
