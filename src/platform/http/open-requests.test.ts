@@ -1,5 +1,7 @@
-import { EventEmitter } from 'node:events';
-import { expect, test, vi } from 'vitest';
+import { EventEmitter, once } from 'node:events';
+import { createServer, get, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { NodeClock } from '../node-clock.ts';
 import { OpenRequests } from './open-requests.ts';
 
@@ -33,4 +35,28 @@ test('a pipelined request counts once it has the connection, which it may never 
   expect(ended).not.toHaveBeenCalled();
   response.emit('close');
   await vi.waitFor(() => expect(ended).toHaveBeenCalled());
+});
+
+const type = 'Text/Event-Stream; charset=utf-8';
+test.each<[string, (response: ServerResponse) => unknown, boolean]>([
+  ['setHeader()', (response) => response.setHeader('content-type', type), true],
+  ['an object', (response) => response.writeHead(200, { 'Content-Type': type }), true],
+  ['a flat list', (response) => response.writeHead(200, 'OK', ['CONTENT-TYPE', type]), true],
+  ['pairs', (response) => response.writeHead(200, [['content-type', type]]), true],
+  ['another header', (response) => response.writeHead(200, { 'x-content-type': type }), false],
+])('a response whose type is set by %s is recognized', async (_, setType, isStream) => {
+  const server = createServer((_, response) => {
+    setType(response);
+    response.write('data: hello\n\n');
+  });
+  const requests = new OpenRequests(new NodeClock());
+  requests.follow(server);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const request = get({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
+  onTestFinished(() => {
+    request.destroy();
+    server.close();
+  });
+  await once(request, 'response');
+  expect(requests.areAnswered).toBe(isStream);
 });

@@ -83,9 +83,13 @@ export function until(isDone: () => boolean): Promise<void> {
   });
 }
 
-/** Node may not keep the headers that were passed to `writeHead()`, so the request's count too. */
+const eventStreamType = /^content-type:\s*text\/event-stream/im;
+
 function isEventStream(response: ServerResponse): boolean {
+  if (!response.headersSent || response.writableEnded) return false;
+  // Node keeps the headers that were passed to `writeHead()` only as the text that it sends.
+  const sent: unknown = Reflect.get(response, '_header');
+  if (typeof sent === 'string') return eventStreamType.test(sent);
   const type = response.getHeader('content-type') ?? response.req?.headers.accept;
-  const isStreaming = response.headersSent && !response.writableEnded;
-  return isStreaming && /^text\/event-stream/i.test(String(type));
+  return eventStreamType.test(`content-type: ${type}`);
 }
