@@ -47,20 +47,61 @@ export async function* listOf<Value>(
     throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
   checkNumber('limit', options.limit);
   let cursor = strictly('after', options.after, (_, given) => positionOf(state, given));
+  const reverse = Boolean(options.reverse);
+  let bound: ListBound | undefined;
   for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0;) {
-    const limit = Math.min(left, pageItems);
-    const args = { queue, state, cursor, limit, reverse: Boolean(options.reverse) };
+    const args = { queue, state, cursor, limit: Math.min(left, pageItems), reverse };
     const reply: Reply<Page> = await core.executor.run(listItems, args, options);
+    const { items } = reply.value;
+    cursor = reply.value.cursor;
+    // Plain etcd lists by id, so an item keeps its place there.
+    if (
+      bound === undefined &&
+      cursor !== undefined &&
+      left > items.length &&
+      core.executor.cluster.isNative
+    ) {
+      const last = { queue, state, limit: 1, reverse: true };
+      bound = new ListBound((await core.executor.run(listItems, last, options)).value.items[0]);
+    }
+    const unmet = bound?.unmet(items, reply.nowMs) ?? items;
     // Convert the whole page now: its dates depend on the clock, which moves on under a slow consumer.
     yield* await Promise.all(
-      reply.value.items.map(async (item) => ({
+      unmet.map(async (item) => ({
         ...(await itemInfo(context, item, reply)),
         cursor: cursorOf(item),
       })),
     );
-    left -= reply.value.items.length;
-    cursor = reply.value.cursor;
-    if (cursor === undefined) return;
+    left -= unmet.length;
+    if (cursor === undefined || (!reverse && bound?.isPassedBy(cursor))) return;
+  }
+}
+
+/** Members' estimates of the cluster's time differ by less. */
+const clockMarginMs = 1_000;
+
+/** Ends a list where it ended at its start, because an item that the loop retries or moves joins the end again. */
+class ListBound {
+  readonly #last: string;
+  readonly #lastMs: number;
+  /** An item that returns within the last one's millisecond can land before it. */
+  readonly #met = new Set<string>();
+
+  constructor(last: Described | undefined) {
+    this.#last = last === undefined ? '' : entryOf(last as RecordItem);
+    this.#lastMs = last?.sinceMs ?? 0;
+  }
+
+  isPassedBy(position: string): boolean {
+    return position > this.#last;
+  }
+
+  unmet(page: readonly Described[], nowMs: number): Described[] {
+    const items = page.filter(
+      (item) => !this.isPassedBy(entryOf(item as RecordItem)) && !this.#met.has(item.id),
+    );
+    if (nowMs <= this.#lastMs + clockMarginMs) for (const { id } of items) this.#met.add(id);
+    return items;
   }
 }
 

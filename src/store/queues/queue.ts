@@ -281,20 +281,16 @@ export class Queue<Value, Given = Value> {
     });
   }
 
-  /** The items in a state, in the order in which they entered it. Pages are read as they are needed. */
+  /** The items that are in a state at the start, each once, in the order in which they entered it. Pages are read as they are needed. */
   list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ListedItem<Value>, void> {
     return listOf(this.#context, state, options);
   }
 
-  /** The dead-lettered items, oldest first, and no more than there were at the start. */
+  /** The dead-lettered items, as {@link Queue.list} returns them. */
   async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
     checkOptions(options, callOptionNames, this.#isStrict());
     const { signal, timeoutMs } = options;
-    const { core, queue } = this.#context;
-    const { counts } = await queueInfo(core, queue, { signal, timeoutMs });
-    // A retried item that fails again joins the end, so a loop of retries might never end. Etcd lists by id.
-    const limit = core.executor.cluster.isNative ? counts.failed : Number.POSITIVE_INFINITY;
-    for await (const item of this.list('failed', { signal, timeoutMs, limit })) {
+    for await (const item of this.list('failed', { signal, timeoutMs })) {
       const { id, name, attempts, error = '', value, code, cause, errors } = item;
       const details = Object.entries({ name, code, cause, errors }).filter(
         ([, each]) => each !== undefined,

@@ -177,7 +177,8 @@ it('claims, list() and result() deliver all items over several responses when th
   expect((await t.within(1, results)).map(({ length }) => length)).toEqual(
     Array(7).fill(value.length),
   );
-  expect([t.sent('items'), t.seen]).toEqual([2, [2, 4, 6, 7]]);
+  // Two pages, and the list's last item.
+  expect([t.sent('items'), t.seen]).toEqual([3, [2, 4, 6, 7]]);
 });
 
 it('a queue limits its completed items to `keepCompleted.bytes`, and keeps them without their payloads when the store is full', async () => {
