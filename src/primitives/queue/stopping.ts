@@ -25,6 +25,10 @@ export const stoppedChannel = 'stopped';
 export const stoppingKey = (queue: ByteString, id: ByteString): ByteString =>
   `#stopping/${queue}/${id}`;
 
+/** How often the store checks that the worker's session still lives. */
+export const checkEveryMs = (view: Items['view']): number =>
+  view.has('prompt-stop-checks') ? 1_000 : stoppingMs;
+
 /** Call it when a running item is cancelled, before its claim ends. */
 export function beginStopping({ view, name }: Items, item: RecordItem): void {
   view.notify(`cancelled/${name}`);
@@ -34,7 +38,12 @@ export function beginStopping({ view, name }: Items, item: RecordItem): void {
   const untilMs = Math.max(view.nowMs + stoppingMs, heldUntilMs);
   const timerMs = view.records.get<Stopping>(key)?.timerMs;
   const stopping = view.records.set<Stopping>(key, { token, lease, untilMs, timerMs });
-  view.timers.arm(stopping, view.nowMs + stoppingMs, timerKinds.stopping, `${name}/${item.id}`);
+  view.timers.arm(
+    stopping,
+    view.nowMs + checkEveryMs(view),
+    timerKinds.stopping,
+    `${name}/${item.id}`,
+  );
   item.stop = { token };
 }
 

@@ -32,6 +32,7 @@ import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import {
+  checkEveryMs,
   noticeDelayMs,
   type Stopping,
   stoppedChannel,
@@ -115,7 +116,13 @@ export function onStoppingTimer(layout: RecordLayout, subject: ByteString): void
   stopping.timerMs = undefined;
   if (untilMs <= view.nowMs || !view.hasLease(stopping.lease))
     return void endStopping(layout, { id, token: stopping.token }, 'unknown');
-  view.timers.arm(stopping, untilMs, timerKinds.stopping, subject);
+  if (view.has('prompt-stop-checks')) stopping.untilMs = Math.max(stopping.untilMs, untilMs);
+  view.timers.arm(
+    stopping,
+    Math.min(untilMs, view.nowMs + checkEveryMs(view)),
+    timerKinds.stopping,
+    subject,
+  );
   const held = heldNotice(layout, stopping);
   held?.notices.requeueInTurn(held.notice, noticeDelayMs);
 }

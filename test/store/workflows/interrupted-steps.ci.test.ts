@@ -128,7 +128,7 @@ describe('onCancelled', () => {
     const t = await cancelled(forever);
     t.cluster.crash(t.store);
     await t.pass(60_000);
-    expect(t.seen).toEqual([30_000]);
+    expect(t.seen).toEqual([4_000]);
   });
 });
 
