@@ -25,6 +25,7 @@ import { AsyncLocalStorage, bindContext } from './platform/process/async-context
 import { runCommand } from './platform/process/child-command.ts';
 import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
+import { hasFollowers } from './platform/process/signal-followers.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import { warnAboutServerAccess } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
@@ -49,6 +50,7 @@ import type { Held } from './store/locks/lock.ts';
 import { processHeap } from './store/machines/memory-warning.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
 import { handlerContext } from './store/runtime/handler-context.ts';
+import { signalFollowers } from './store/runtime/lazy-signal.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import type { Store } from './store/store.ts';
 import { storeOn } from './store/store-on.ts';
@@ -197,6 +199,7 @@ export type { StepOptions } from './store/workflows/step-policy.ts';
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
 handlerContext.install({ storage: new AsyncLocalStorage(), bind: bindContext });
+signalFollowers.exist = hasFollowers;
 idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);

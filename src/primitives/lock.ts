@@ -28,7 +28,7 @@ export const acquireLock = rule({
   respond(view, [key, , , permits], granted): boolean {
     // A caller that already watches the lock passes 0 permits, to skip the scan of contenders.
     if (granted || permits === 0) return granted;
-    return view.hasAtMost(prefixOf(key), permits) && view.exists(key);
+    return view.admitsAll(prefixOf(key), permits) && view.exists(key);
   },
 });
 
@@ -66,6 +66,17 @@ export const openSession = rule({
 export function authorizeLock(view: View, key: string): void {
   if (view.checksAccess) view.authorize('read', prefixOf(key), endOf(prefixOf(key)));
   view.authorize('write', key);
+}
+
+/** A contender's key ends in its `permits`, so that the others can keep to them. */
+export function contenderKey(prefix: string, id: string, permits: number): string {
+  return `${prefix}${id}~${permits}`;
+}
+
+/** The keys of etcd's clients and of release 0.8 state none. */
+export function permitsOf(key: string): number {
+  const at = key.lastIndexOf('~');
+  return (at > key.lastIndexOf('/') && Number(key.slice(at + 1))) || Number.POSITIVE_INFINITY;
 }
 
 function prefixOf(key: string): string {

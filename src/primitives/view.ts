@@ -94,8 +94,8 @@ export interface NativeView extends CommonView {
   charge(bytes: number): void;
   /** Up to `limit` keys from the start of a range. */
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
-  /** Only for `respond`: whether a prefix is known to have at most this many keys. False if finding out costs too much. */
-  hasAtMost(prefix: ByteString, count: number): boolean;
+  /** Only for `respond`: whether a lock is known to have one key, or at most `permits` of which none states another number. */
+  admitsAll(prefix: ByteString, permits: number): boolean;
   hasLease(lease: string): boolean;
   grantLease(lease: string, ttlSeconds: number): void;
   /** Grants a free lock without writing its key. Returns false if the key must be written. */

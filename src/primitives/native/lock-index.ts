@@ -2,10 +2,12 @@
  * Tracks which locks have keys, so that an acquisition need not scan its prefix. It is a local
  * cache: every replica gets the same result with or without it.
  */
+
 import { latin1 } from '../../base/latin1.ts';
 import type { Model } from '../../mvcc/model.ts';
 import type { KeyEvents } from '../../mvcc/request.ts';
 import { type ByteString, endOf, toBytes } from '../byte-string.ts';
+import { permitsOf } from '../lock.ts';
 import { lockOf, lockPrefix } from '../record-keys.ts';
 
 /** Bounds the index, and the keys, deleted ones included, that are read to build it. */
@@ -15,7 +17,7 @@ const rebuildEvery = 10_000;
 
 export class LockIndex {
   readonly #model: Model;
-  /** For each lock, how many keys (holders and waiters) it has. */
+  /** For each lock, how many keys (holders and waiters) it has, and under `LOCK~PERMITS`, how many state each number but 1. */
   #counts: Map<ByteString, number> | undefined;
   #untilRebuild = 0;
 
@@ -32,6 +34,12 @@ export class LockIndex {
   keyCount(prefix: ByteString): number | undefined {
     if (this.#counts === undefined || lockOf(prefix) !== prefix) return undefined;
     return this.#counts.get(prefix) ?? 0;
+  }
+
+  /** How many of the keys that {@link LockIndex.keyCount} counts state this number of permits, or none. */
+  countStating(prefix: ByteString, permits: number): number {
+    const count = (stated: number): number => this.#counts?.get(`${prefix}~${stated}`) ?? 0;
+    return count(permits) + count(Number.POSITIVE_INFINITY);
   }
 
   /** Call it with the events of every revision that may have changed a lock's keys. */
@@ -59,11 +67,18 @@ export class LockIndex {
   }
 
   #count(key: Uint8Array, change: 1 | -1): void {
-    const lock = lockOf(latin1(key));
+    const text = latin1(key);
+    const lock = lockOf(text);
     if (lock === undefined) return;
-    const count = (this.#counts!.get(lock) ?? 0) + change;
-    if (count === 0) this.#counts!.delete(lock);
-    else this.#counts!.set(lock, count);
+    this.#add(lock, change);
+    const permits = permitsOf(text);
+    if (permits > 1) this.#add(`${lock}~${permits}`, change);
+  }
+
+  #add(name: ByteString, change: number): void {
+    const count = (this.#counts!.get(name) ?? 0) + change;
+    if (count === 0) this.#counts!.delete(name);
+    else this.#counts!.set(name, count);
   }
 }
 

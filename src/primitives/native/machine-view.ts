@@ -11,6 +11,7 @@ import type { KeyChange, KeyEvents, KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, endOf, toBytes } from '../byte-string.ts';
 import type { Downtime } from '../downtime.ts';
 import { setExpiry } from '../key-expiry.ts';
+import { permitsOf } from '../lock.ts';
 import { lockPrefix } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
@@ -32,9 +33,10 @@ export interface KeyState {
   leaseGranted(id: bigint, ttlSeconds: number): void;
 }
 
-/** More contenders than this are counted without reading each of them. */
-const scannedKeysMax = 32;
 export const existingLeasesMax = 1_024;
+
+/** Without the lock index, the contenders of a larger semaphore find their turn by watching it. */
+const scannedKeysMax = 256;
 
 export class MachineView implements NativeView {
   readonly native = true;
@@ -58,7 +60,7 @@ export class MachineView implements NativeView {
   /**
    * The scans made for the current response, by prefix, so that a lock's contenders share one scan.
    */
-  readonly scans = new Map<ByteString, { readonly found: number; readonly limit: number }>();
+  readonly scans = new Map<ByteString, number>();
   readonly #state: KeyState;
   #changes: KeyChange[] = [];
   /** The keys of `#changes`; undefined if one of them is a range. */
@@ -157,26 +159,22 @@ export class MachineView implements NativeView {
     return this.#state.model.keys(toBytes(from), toBytes(to), limit).map((key) => latin1(key));
   }
 
-  hasAtMost(prefix: ByteString, count: number): boolean {
-    const indexed = this.locks.index.keyCount(prefix);
-    if (indexed !== undefined) return indexed <= count;
-    let scan = this.scans.get(prefix);
-    if (scan === undefined) {
-      if (this.budget.isSpent) return false;
-      const { model } = this.#state;
-      const range = [toBytes(prefix), toBytes(endOf(prefix))] as const;
-      const limit = Math.min(count + 1, scannedKeysMax);
-      const keys = model.keys(...range, limit);
-      for (const key of keys) this.charge(keyChangeBytes + key.length);
-      scan = { found: keys.length, limit };
-      if (keys.length === scannedKeysMax) {
-        // Charge the work budget for the count, which reads up to 256 keys.
-        this.charge(256 * (keyChangeBytes + prefix.length));
-        scan = { found: model.countKeys(...range), limit: Number.POSITIVE_INFINITY };
-      }
-      this.scans.set(prefix, scan);
-    }
-    return scan.found < scan.limit && scan.found <= count;
+  admitsAll(prefix: ByteString, permits: number): boolean {
+    const { index } = this.locks;
+    const count = index.keyCount(prefix);
+    if (count !== undefined)
+      return count <= 1 || (count <= permits && count === index.countStating(prefix, permits));
+    if (!this.scans.has(prefix) && this.budget.isSpent) return false;
+    return this.scans.getOrInsertComputed(prefix, () => this.#scanLock(prefix, permits)) <= permits;
+  }
+
+  /** The number of a lock's keys, or Infinity unless it is known that they may all hold it. */
+  #scanLock(prefix: ByteString, permits: number): number {
+    const limit = Math.min(permits + 1, scannedKeysMax);
+    const keys = this.keys(prefix, endOf(prefix), limit);
+    for (const key of keys) this.charge(keyChangeBytes + key.length);
+    const fits = keys.length < limit && keys.every((key) => permitsOf(key) >= keys.length);
+    return fits ? keys.length : Number.POSITIVE_INFINITY;
   }
 
   put(key: ByteString, value: Uint8Array, lifetime?: Lifetime): void {

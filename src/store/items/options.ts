@@ -36,7 +36,7 @@ import { type Retention, retentionOf } from '../runtime/retention.ts';
  * stored with the queue on its first `push()` or `work()`, and stay until they are set again.
  */
 export interface QueueOptions {
-  /** How long an attempt may run without progress before it fails. May be Infinity. Default 30,000. */
+  /** How long an attempt may run without progress before it fails. May be Infinity. Default one hour. */
   readonly visibilityMs?: number;
   /** How often an item is started before it is dead-lettered. Default 5. */
   readonly attempts?: number;
@@ -138,6 +138,8 @@ export interface QueueConfig {
   readonly policy: RetryPolicy;
   /** The part of the policy that needs native commands. See `policyOf`. */
   readonly newerPolicy: Pick<RetryPolicy, 'version' | 'crashes' | 'backoff'>;
+  /** How long to wait for code that should have stopped. It is below the timeout only by default. */
+  readonly stallMs: number;
   readonly jitter: number;
   readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
@@ -164,7 +166,7 @@ export function queueConfigOf(
   isStrict: boolean,
 ): QueueConfig {
   checkOptions(options, queueOptionNames, isStrict);
-  const [visibilityMs = 30_000, attempts = 5, retryMs = 1_000] = [
+  const [visibilityMs = 3_600_000, attempts = 5, retryMs = 1_000] = [
     options.visibilityMs,
     options.attempts,
     options.retryMs,
@@ -197,6 +199,7 @@ export function queueConfigOf(
       crashes: leniently('crashes', options.crashes, crashesOf) || undefined,
       backoff: leniently('backoff', options.backoff, backoffOf) === 'fixed' ? 'fixed' : undefined,
     },
+    stallMs: options.visibilityMs == null ? 30_000 : wireDuration(visibilityMs),
     jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
     pushIds: leniently('pushIds', options.pushIds, pushIdsOf),
     abandonAfterMs: leniently('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,

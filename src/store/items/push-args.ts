@@ -6,6 +6,7 @@ import type { Traits } from '../../primitives/queue/item-traits.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
+import { notePush } from '../runtime/interruptions.ts';
 import { activeTrace } from '../runtime/tracing.ts';
 import { itemIdsOf } from './item-ids.ts';
 import {
@@ -34,6 +35,7 @@ export function describePush(
   read: OptionReader,
 ): Omit<PreparedPush, 'body'> {
   const { clock } = core;
+  notePush();
   const leastMs = options.delayMs === undefined ? 0 : numberOf(options.delayMs);
   checkNumber('delayMs', leastMs, { max: durationMsMax });
   // Release 0.3 ignored `runAt`, `ifExists` and `attempts` in every kind of push.

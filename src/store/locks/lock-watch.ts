@@ -24,7 +24,6 @@ export interface Contender {
   readonly prefix: ByteString;
   readonly key: ByteString;
   readonly token: number;
-  readonly permits: number;
 }
 
 interface Waiter extends Contender {
@@ -57,7 +56,7 @@ export class LockWatches {
 
   /** @throws QuorateError `access-denied` */
   turnOf(
-    { prefix, key, token, permits }: Contender,
+    { prefix, key, token }: Contender,
     waitMs: number,
     signals: readonly CancelSignal[],
   ): Promise<Turn> {
@@ -73,7 +72,7 @@ export class LockWatches {
         if (watch.remove(waiter)) this.#watches.delete(prefix);
         resolve(turn);
       };
-      const waiter: Waiter = { prefix, key, token, permits, expired: waitMs <= 0, settle };
+      const waiter: Waiter = { prefix, key, token, expired: waitMs <= 0, settle };
       const unlisten = whenFired(signals, () => settle('gone'));
       const cancel = after(this.#client.clock, waitMs, () => {
         waiter.expired = true;
@@ -90,8 +89,6 @@ class LockWatch {
   /** The lock's holders and waiters as of `#revision`. */
   #contenders = new ContenderQueue();
   #revision = 0;
-  #permitsMax = 1;
-  #permitsMin = Number.POSITIVE_INFINITY;
 
   constructor(client: RetryingClient, prefix: ByteString) {
     const task = {
@@ -111,8 +108,6 @@ class LockWatch {
 
   add(waiter: Waiter): void {
     this.#waiters.set(waiter.key, waiter);
-    this.#permitsMax = Math.max(this.#permitsMax, waiter.permits);
-    this.#permitsMin = Math.min(this.#permitsMin, waiter.permits);
     this.decide([waiter.key]);
   }
 
@@ -132,16 +127,9 @@ class LockWatch {
   /** Grants the lock to the oldest contenders, and ends the waits in `keys` that cannot get it. */
   decide(keys: Iterable<ByteString>): void {
     const contenders = this.#contenders;
-    const admitted = contenders.admit(this.#permitsMax);
-    const agree = this.#permitsMin === this.#permitsMax;
-    if (agree) for (const key of admitted) this.#grant(key, 0);
-    else {
-      // The waiters passed different `permits`, so compare each one's position with its own number.
-      let position = 0;
-      for (const key of contenders.admitted()) this.#grant(key, position++);
-    }
+    for (const key of contenders.admit()) this.#grant(key);
     for (const key of keys) {
-      if (agree && contenders.isAdmitted(key)) this.#grant(key, 0);
+      if (contenders.isAdmitted(key)) this.#grant(key);
       const waiter = this.#waiters.get(key);
       if (waiter === undefined || waiter.token > this.#revision) continue;
       if (this.#contenders.get(key) !== waiter.token) waiter.settle('gone');
@@ -149,10 +137,10 @@ class LockWatch {
     }
   }
 
-  #grant(key: ByteString, position: number): void {
+  #grant(key: ByteString): void {
     const waiter = this.#waiters.get(key);
-    if (waiter === undefined || waiter.token !== this.#contenders.get(key)) return;
-    if (position < waiter.permits) waiter.settle('granted');
+    if (waiter !== undefined && waiter.token === this.#contenders.get(key))
+      waiter.settle('granted');
   }
 
   async #follow(client: RetryingClient, prefix: ByteString): Promise<void> {

@@ -5,16 +5,19 @@ import { checkInteger, checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { type ByteString, fromText, toText } from '../../primitives/byte-string.ts';
-import { acquireLock, releaseLock } from '../../primitives/lock.ts';
+import { acquireLock, contenderKey, releaseLock } from '../../primitives/lock.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
+import { type HandlerContext, handlerContext } from '../runtime/handler-context.ts';
+import { noteStopSeen } from '../runtime/interruptions.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { inLockScope } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
+import type { Work } from '../runtime/work.ts';
 import type { Contender, Turn } from './lock-watch.ts';
 import { lockWatchesOf } from './lock-watch.ts';
 
@@ -39,7 +42,7 @@ export interface LockOptions {
 
 /** Options of `lock()`. */
 export interface SemaphoreOptions extends LockOptions {
-  /** How many may hold the lock at once, up to 10,000. Use the same number everywhere. Default 1. */
+  /** How many may hold the lock at once, up to 10,000. The smallest number among its holders counts. Default 1. */
   readonly permits?: number | undefined;
 }
 
@@ -51,6 +54,8 @@ export const semaphoreOptionNames: NamesOf<SemaphoreOptions> = {
 
 /** A lock that is held until it is released. */
 export interface HeldLock extends Held {
+  /** Names the handler that may see a shutdown through its signal. Default: the one that has taken it. */
+  giveTo(work: Work): void;
   /** Whether it was lost before its release. */
   readonly lost: boolean;
   /** Resolves once the release has committed or the session has ended. Never rejects. */
@@ -156,7 +161,7 @@ export async function acquire(
           // The application is closing what this handler would use.
           if (isDrained && interrupted.aborted && !isFromHook) throw interrupted.reason;
           if (turn === 'granted' && place.session.alive && deadline.over === undefined)
-            return new Hold(core, place, signal);
+            return new Hold(core, place, signal, isDrained ? handlerContext.current : {});
         }
       } catch (error) {
         abandon(core, joining);
@@ -185,14 +190,14 @@ async function join(core: Core, prefix: ByteString, permits: number): Promise<Pl
     return undefined;
   }
   const number = session.numbers.take(prefix);
-  const key = `${prefix}${session.id}-${number}`;
+  const key = contenderKey(prefix, `${session.id}-${number}`, permits);
   try {
     const { value: granted, revision: token } = await core.executor.run(
       acquireLock,
       [key, fromText(core.instance), session.id, lockWatchesOf(core).has(prefix) ? 0 : permits],
       { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY },
     );
-    return { prefix, key, token, permits, session, number, granted };
+    return { prefix, key, token, session, number, granted };
   } catch (error) {
     session.failedToAcquire(error);
     session.numbers.release(prefix, number);
@@ -214,6 +219,7 @@ class Hold implements HeldLock {
   declare readonly signal: AbortSignal;
   readonly key: string;
   readonly fencingToken: number;
+  #owner: HandlerContext;
   readonly #core: Core;
   readonly #place: Place;
   readonly #lazy = new LazySignal();
@@ -221,9 +227,10 @@ class Hold implements HeldLock {
   #lost: boolean | undefined;
   #releasing: Promise<void> | undefined;
 
-  constructor(core: Core, place: Place, signal: CancelSignal | undefined) {
+  constructor(core: Core, place: Place, signal: CancelSignal | undefined, owner: HandlerContext) {
     this.key = toText(place.key);
     this.fencingToken = place.token;
+    this.#owner = owner;
     this.#core = core;
     this.#place = place;
     withSignal(this, this.#lazy);
@@ -231,8 +238,17 @@ class Hold implements HeldLock {
     // A lock that a shutdown hook takes is not one of the handlers that were interrupted before it.
     const shutdown = phase.signal(phase.hasReached('interrupted') ? 'ending' : 'interrupted');
     this.#unlisten = whenFired([place.session.lost, shutdown, signal], (reason) =>
-      this.#lazy.abort(() => reason),
+      this.#lazy.abort(
+        () => reason,
+        reason === shutdown.reason && this.#owner.work
+          ? () => noteStopSeen(this.#owner)
+          : undefined,
+      ),
     );
+  }
+
+  giveTo(work: Work): void {
+    this.#owner = { ...this.#owner, work };
   }
 
   get lost(): boolean {

@@ -16,6 +16,7 @@ import { jsonBytes } from '../keys/formats.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
+import { wasCutShort } from '../runtime/interruptions.ts';
 import { inLockScope } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
@@ -140,7 +141,15 @@ async function attempt(
     start: { client: core.client, revision: held.fencingToken },
     job: handlerContext.current.work?.job,
   });
+  held.giveTo(call);
   const value = await inLockScope(() => runWork(call, () => work(run)));
+  if (wasCutShort(call, call.job)) {
+    const code = core.phase.hasReached('interrupted') ? 'closing' : 'aborted';
+    throw new QuorateError(
+      code,
+      `${key} returned after it saw its signal, so it is not done: call once() again`,
+    );
+  }
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {

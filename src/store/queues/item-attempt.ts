@@ -3,6 +3,7 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
+import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
@@ -23,6 +24,7 @@ import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
+import { noteStopSeen, wasCutShort } from '../runtime/interruptions.ts';
 import { latestLockScope } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
@@ -88,6 +90,7 @@ export class ItemAttempt implements StepHost {
   cancellations = 0;
   /** From then on, the last attempt of an item that has crashed no longer waits for this one. */
   longFromMs = 0;
+  progressMs = 0;
   readonly #owner: AttemptOwner;
   readonly details: GrantDetails;
   readonly #span: OpenSpan | undefined;
@@ -113,8 +116,8 @@ export class ItemAttempt implements StepHost {
     this.#span = startItemSpan(owner.context.name, this.id, details);
   }
 
-  get signal(): AbortSignal {
-    return this.#handling.signal.signal;
+  get abortReason(): unknown {
+    return this.#handling.signal.reason;
   }
 
   get work(): Work {
@@ -194,7 +197,8 @@ export class ItemAttempt implements StepHost {
   async #settle(outcome: Outcome | undefined): Promise<void> {
     const { postponeMs, steps } = this.#handling;
     const isSuspended = steps?.state.isSuspended === true;
-    if (outcome !== undefined && postponeMs === undefined)
+    const isCutShort = outcome !== undefined && wasCutShort(this.work, this.work);
+    if (outcome !== undefined && postponeMs === undefined && !isCutShort)
       steps?.patches.checkEnd(steps.root, outcome);
     if (outcome !== undefined && has(outcome, 'error')) {
       const { error } = outcome;
@@ -205,7 +209,8 @@ export class ItemAttempt implements StepHost {
       this.#endHandler(this.aborted ? 'unknown' : 'stopped');
       return void this.#decide(() => this.#interruptedOrFailed(error));
     }
-    const isDone = outcome !== undefined && postponeMs === undefined;
+    const isDone = outcome !== undefined && postponeMs === undefined && !isCutShort;
+    if (isCutShort) this.#logInterrupted();
     if (isDone) this.#handling.returned();
     if (steps !== undefined) await steps.state.settled('returned');
     if (isSuspended) {
@@ -225,10 +230,12 @@ export class ItemAttempt implements StepHost {
       this.#armTimeout(this.details.leftMs - elapsedMs);
   }
 
-  abort(reason: unknown): void {
+  /** @param isStop the worker is stopping, so a handler that sees the signal and returns has not finished */
+  abort(reason: unknown, isStop = false): void {
     this.aborted = true;
-    if (this.#handling.host === this) this.#handling.signal.abort(() => reason);
-    this.#steps?.state.abort();
+    const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
+    if (this.#handling.host === this) this.#handling.signal.abort(() => reason, onSeen);
+    this.#steps?.state.abort(isStop);
     if (this.#ending !== undefined || this.#stopped !== undefined) return;
     this.#stopped = new CancelController();
     void isStuck(this.context, this.#owner.abandonAfterMs, this.logFields, this.#stopped).then(
@@ -271,6 +278,7 @@ export class ItemAttempt implements StepHost {
   }
 
   renewed(): void {
+    this.progressMs = this.context.core.clock.monotonicMs();
     if (this.undecided) this.#armTimeout(this.context.policy.visibilityMs);
   }
 
@@ -338,7 +346,7 @@ export class ItemAttempt implements StepHost {
   interrupted(delayMs: number): void {
     this.#endHandler('stopped');
     void this.#decide(() =>
-      this.aborted ? this.#interruptedOrFailed(this.signal.reason) : this.#release(delayMs),
+      this.aborted ? this.#interruptedOrFailed(this.abortReason) : this.#release(delayMs),
     );
   }
 
@@ -385,7 +393,7 @@ export class ItemAttempt implements StepHost {
     });
     this.#timer.restart(delayMs);
     this.#endIo?.();
-    this.#endIo = core.client.backend.expectIo(undefined, delayMs);
+    this.#endIo = core.client.backend.expectIo(undefined, Math.min(delayMs, this.context.stallMs));
   }
 
   #endHandler(ending: Ending): void {
@@ -455,11 +463,13 @@ export class ItemAttempt implements StepHost {
   #interruptedOrFailed(err: unknown): Promise<unknown> {
     if (this.#isFatal && err instanceof MissingPatch) return this.#owner.oldCode.putBack(this, err);
     if (!this.#owner.stopping || isPermanent(err)) return this.#fail(err);
-    this.context.core.logger.info(
-      { ...this.logFields, err },
-      'a queue item was interrupted by a shutdown and will run again',
-    );
+    this.#logInterrupted(err);
     return this.#release(0);
+  }
+
+  #logInterrupted(err?: unknown): void {
+    const text = 'a queue item was interrupted by a shutdown and will run again';
+    this.context.core.logger.info({ ...this.logFields, err }, text);
   }
 
   async #fail(err: unknown): Promise<void> {

@@ -23,6 +23,7 @@ import type { LiveConcurrency } from './concurrency.ts';
 import { FreedIds } from './freed-ids.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
+import { LongAttempts } from './long-attempts.ts';
 import { expiredText, OldCode } from './old-code.ts';
 import { untilReady } from './ready-wait.ts';
 import type { Listeners } from './work-options.ts';
@@ -54,6 +55,7 @@ export class Worker implements AttemptOwner {
   /** Attempts whose outcome has not committed. */
   readonly #attempts = new Set<ItemAttempt>();
   readonly #cancels: CancelWatch;
+  readonly #longAttempts: LongAttempts;
   readonly #scan: KeyScan;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   readonly #handlers = new Set<ItemAttempt>();
@@ -85,6 +87,7 @@ export class Worker implements AttemptOwner {
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
     this.freedIds = new FreedIds(context, quit);
+    this.#longAttempts = new LongAttempts(context, this.#attempts);
     this.#scan = new KeyScan(context, quit);
   }
 
@@ -109,7 +112,7 @@ export class Worker implements AttemptOwner {
   async #run(): Promise<void> {
     const { core, name } = this.context;
     whenFired([this.#stop], (reason) => {
-      for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason);
+      for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason, true);
       this.#changed();
     });
     whenFired([this.#quit], () => this.#changed());
@@ -139,6 +142,7 @@ export class Worker implements AttemptOwner {
     const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
+    this.#longAttempts.stop();
     core.workers.delete(isRunning);
     core.work.attempts.delete(this.#handlers);
     for (const { work } of this.#handlers) core.work.abandon(work);
@@ -321,6 +325,7 @@ export class Worker implements AttemptOwner {
         { id, key, token: token || revision, place },
         details,
       );
+      attempt.progressMs = startedMs;
       attempt.cancellations = value.cancelled ?? 0;
       attempt.longFromMs = startedMs + (isAlone ? isolationMs : strictMs);
       this.#attempts.add(attempt);
@@ -338,7 +343,9 @@ export class Worker implements AttemptOwner {
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;
       for (const attempt of started) attempt.watchTimeout(elapsedMs);
-      if (started.some(({ undecided }) => undecided)) this.#cancels.start();
+      if (!started.some(({ undecided }) => undecided)) return;
+      this.#cancels.start();
+      this.#longAttempts.start();
     });
     if (session !== this.#session) this.#followSession(session);
     return { value, revision, blobs: [], nowMs };

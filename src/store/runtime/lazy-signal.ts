@@ -28,22 +28,51 @@ export function withSignal<Target extends object>(
   };
 }
 
+/** Set by the entry point, because this layer cannot import Node's modules. */
+export const signalFollowers = { exist: (_signal: AbortSignal): boolean => false };
+
 export class LazySignal {
   #controller: AbortController | undefined;
   #reason: (() => unknown) | undefined;
+  #onSeen: (() => void) | undefined;
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (this.#reason !== undefined) this.#controller.abort(this.#reason());
+      if (this.#reason !== undefined) this.#fire(this.#controller);
     }
     return this.#controller.signal;
   }
 
-  /** Aborts the signal. Only the first call's reason is used. */
-  abort(reason: () => unknown): void {
+  /** Reading this does not count as seeing the signal. */
+  get reason(): unknown {
+    return this.#reason?.();
+  }
+
+  /**
+   * Aborts the signal. Only the first call counts.
+   * @param onSeen called whenever the holder of the signal can have noticed that
+   */
+  abort(reason: () => unknown, onSeen?: () => void): void {
     if (this.#reason !== undefined) return;
     this.#reason = reason;
-    this.#controller?.abort(reason());
+    this.#onSeen = onSeen;
+    if (this.#controller !== undefined) this.#fire(this.#controller);
+  }
+
+  #fire(controller: AbortController): void {
+    const { signal } = controller;
+    const onSeen = this.#onSeen;
+    if (onSeen !== undefined && signalFollowers.exist(signal)) onSeen();
+    controller.abort(this.reason);
+    if (onSeen === undefined) return;
+    for (const name of ['aborted', 'reason', 'throwIfAborted'] as const) {
+      const value = signal[name];
+      const read = (): unknown => {
+        onSeen();
+        return value;
+      };
+      Object.defineProperty(signal, name, { ...getter(read), enumerable: false });
+    }
   }
 }

@@ -181,7 +181,7 @@ export class JobRunner {
     try {
       await traceScheduledRun(name, running, () =>
         asOpenRun(this.#job, run, () =>
-          handlerContext.leave(() => this.#longRuns.limit(this.#held.signal, call)),
+          handlerContext.leave(() => this.#longRuns.limit(this.#held, run, call)),
         ),
       );
     } finally {

@@ -4,7 +4,12 @@ import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
+import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
+import { noteStopSeen, wasCutShort } from '../runtime/interruptions.ts';
+import { LazySignal } from '../runtime/lazy-signal.ts';
+import type { Work } from '../runtime/work.ts';
 import { lateMsMax } from './due-times.ts';
 import type { JobDefinition } from './options.ts';
 
@@ -50,23 +55,27 @@ export class LongRuns {
     return Math.min(nextMs + lateMsMax, times.next(nextMs) ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Runs one attempt. At the timeout it fires the attempt's signal, and rejects without waiting for it. */
-  async limit(signal: AbortSignal, work: (signal: AbortSignal) => unknown): Promise<unknown> {
-    const { name, timeoutMs } = this.#job;
-    if (timeoutMs === undefined) return work(signal);
-    const controller = new AbortController();
-    const unlisten = whenFired([signal], (reason) => controller.abort(reason));
+  /** Runs one attempt, and rejects if a stop has cut it short. At the timeout it fires the attempt's signal, and rejects at once. */
+  async limit(held: HeldLock, run: Work, work: (signal: AbortSignal) => unknown): Promise<void> {
+    const { name, timeoutMs = Number.POSITIVE_INFINITY } = this.#job;
+    const own = new LazySignal();
+    const unlisten = whenFired([held.signal], (reason) => {
+      // A run that stops its own schedule has not been interrupted.
+      const isStop = !held.lost && handlerContext.current.work?.job !== run;
+      own.abort(() => reason, isStop ? () => noteStopSeen({ work: run }) : undefined);
+    });
     let cancel: Cancel | undefined;
     try {
-      return await new Promise((resolve, reject) => {
+      await new Promise((resolve, reject) => {
         cancel = after(this.#core.clock, timeoutMs, () => {
           const text = `a run of the job "${name}" did not finish within ${timeoutMs} ms: raise its timeoutMs`;
           const error = new QuorateError('timeout', text);
           reject(error);
-          controller.abort(error);
+          own.abort(() => error);
         });
-        Promise.resolve(work(controller.signal)).then(resolve, reject);
+        Promise.resolve(work(own.signal)).then(resolve, reject);
       });
+      if (held.signal.aborted && wasCutShort(run, run)) throw held.signal.reason;
     } finally {
       cancel?.();
       unlisten();

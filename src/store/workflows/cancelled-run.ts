@@ -12,7 +12,7 @@ const lateSizeMax = 384 * 1024;
 
 /** Never rejects. @param handlerEnd resolves once the handler has settled, or was given up */
 export async function reportCancelled(
-  { context, claim, id, policy }: StepHost,
+  { context, claim, id }: StepHost,
   runner: StepRunner | undefined,
   handlerEnd: Promise<Ending>,
 ): Promise<void> {
@@ -37,7 +37,7 @@ export async function reportCancelled(
   };
   try {
     // A workflow's steps have timeouts of their own.
-    const timeoutMs = clock.monotonicMs() + policy.visibilityMs;
+    const timeoutMs = clock.monotonicMs() + context.stallMs;
     const works =
       runner?.open.all().flatMap(({ state, work }) => (state === 'working' ? [work] : [])) ?? [];
     const hasStopped = await waitFor(Promise.all(works), context.workflow ? Infinity : timeoutMs);

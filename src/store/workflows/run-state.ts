@@ -18,7 +18,7 @@ import type { HostLink, StepHost } from './step-host.ts';
 import type { StepRecords } from './step-records.ts';
 
 const lingerMarginMs = 50;
-/** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */
+/** The longest that an idle handler keeps its slot, as a fraction of `stallMs`. */
 const lingerShareMax = 0.8;
 /** Replaying fewer records costs no more than the wake-up itself. */
 const keptRecordsMin = 20;
@@ -125,9 +125,9 @@ export class RunState {
   }
 
   /** Called when the run's signal has fired. */
-  abort(): void {
+  abort(isStop: boolean): void {
     const { callbacks, records } = this.#parts;
-    callbacks.interrupt();
+    callbacks.interrupt(isStop);
     this.forget();
     this.over.fire(undefined);
     if (records.header.lingerMs) this.interrupt();
@@ -146,9 +146,9 @@ export class RunState {
     if (phase.name !== 'suspended' || phase.isDisturbed) return;
     phase.isDisturbed = true;
     this.forget();
-    const { core, policy } = phase.host.context;
+    const { core, stallMs } = phase.host.context;
     const neededMs = core.clock.monotonicMs() - phase.idleMs + lingerMarginMs;
-    const wantedMs = Math.min(2 * neededMs, lingerShareMax * policy.visibilityMs);
+    const wantedMs = Math.min(2 * neededMs, lingerShareMax * stallMs);
     warnAbout(phase.host.context, 'ioOutsideStep');
     phase.host.resume(wireDuration(Math.max(neededMs, wantedMs)));
   }
@@ -330,9 +330,9 @@ export class RunState {
   /** Aborts hung race losers. A plain queue has no step timeout, so the item would time out. */
   #watchLosers(): Cancel | undefined {
     const { open, rules } = this.#parts;
-    const { workflow, core, policy } = this.#host.context;
+    const { workflow, core, stallMs } = this.#host.context;
     if (workflow !== undefined || (open.parked.size === 0 && this.isRunning)) return undefined;
-    return after(core.clock, lingerShareMax * policy.visibilityMs, () => {
+    return after(core.clock, lingerShareMax * stallMs, () => {
       const losers = rules.losers();
       if (losers.length === open.active) this.#dismissLosers(losers);
     });

@@ -9,6 +9,7 @@ import { escaped } from '../backends/key-layout.ts';
 import type { StepRun } from '../items/item-run.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
+import { noteStopSeen } from '../runtime/interruptions.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
 import type { CallContext } from './call-context.ts';
@@ -78,8 +79,12 @@ export class StepCallbacks {
   }
 
   /** Called when the run's signal has fired. */
-  interrupt(): void {
-    for (const signal of this.#signals) signal.abort(() => this.#link.host.signal.reason);
+  interrupt(isStop: boolean): void {
+    const { work, abortReason } = this.#link.host;
+    const reason = () => abortReason;
+    for (const [{ branch }, { attempt: step, signal }] of isStop ? this.#running : [])
+      signal.abort(reason, () => noteStopSeen({ work, call: { branch, step } }));
+    for (const signal of this.#signals) signal.abort(reason);
   }
 
   /** Fires the signal of a step whose branch has lost. Its outcome is still awaited. */

@@ -18,6 +18,7 @@ import { isPermanent } from '../items/item-run.ts';
 import { DerivedIds, type Origin } from '../keys/derived-ids.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
+import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
 import type { MapLists } from './map-lists.ts';
@@ -253,6 +254,8 @@ export class StepCalls {
     let value: unknown;
     try {
       value = await this.#callbacks.run(attempt, work);
+      if (host.aborted && attempt.postponeMs === undefined && wasCutShort(attempt, host.work))
+        throw host.abortReason;
     } catch (err) {
       if (attempt.cutOff === 'dismissed') return void this.dismissed.add(call);
       if (host.aborted) {

@@ -22,9 +22,9 @@ export interface StepHost {
   readonly session: Session;
   readonly work: Work;
   readonly attempt: number;
-  readonly signal: AbortSignal;
-  /** Whether the run's signal has fired. Reading this does not create the lazy AbortSignal. */
+  /** Whether the run's signal has fired, and why. Only the handler may read the signal itself. */
   readonly aborted: boolean;
+  readonly abortReason: unknown;
   /** The number of the last lock scope opened before the handler started. Later ones are the handler's. */
   readonly scopesBefore: number;
   /** Whether the worker has used half of its `drainMs`. */

@@ -34,7 +34,7 @@ describe.each(modes)('in %s mode', (mode) => {
       11,
       [],
     ]);
-    expect(await tryLock(t.store)).toBe('quorate/lock/l/2-0');
+    expect(await tryLock(t.store)).toBe('quorate/lock/l/2-0~1');
     expect(t.sent('range')).toBe(mode === 'native' ? 1 : 2);
   });
 
@@ -79,7 +79,7 @@ describe.each(modes)('in %s mode', (mode) => {
       await (t.seen.length === 1 ? t.store.put('k', '', { holding }) : t.sleep(1_001));
     });
     await expect(t.within(2_000, leading)).rejects.toThrow('own');
-    expect(t.seen[0]).toBe('quorate/lead/l/1-0');
+    expect(t.seen[0]).toBe('quorate/lead/l/1-0~1');
     await t.within(
       0,
       t.other.lead('l', () => {}),

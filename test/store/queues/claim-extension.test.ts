@@ -46,9 +46,12 @@ it.each([
 ])(
   'ten quick steps with a timeout of %i ms extend their claim %i times',
   async (timeoutMs, count) => {
-    const t = await running(async (run, t) => {
-      for (const _ of numbers(10)) await run.step('s', () => t.sleep(10), { timeoutMs });
-    });
+    const t = await running(
+      async (run, t) => {
+        for (const _ of numbers(10)) await run.step('s', () => t.sleep(10), { timeoutMs });
+      },
+      { visibilityMs: 30_000 },
+    );
     await t.pass(1_000);
     expect([(await t.item()).state, t.sent('extend')]).toEqual(['completed', count]);
   },

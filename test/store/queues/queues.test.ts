@@ -157,7 +157,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.logged()).toMatchObject([{ queue: 'q', attempt: 1, err: { name: 'PermanentError' } }]);
     void t.remote.work((value, { attempt }) => t.seen.push([value, attempt]));
     await t.pass(0);
-    expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [1, 1], [3, 1]]);
+    expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [1, 1], [2, 1], [3, 1]]);
   });
 
   it("a worker discards a handler's writes when the store's session is lost, and continues on a new session", async () => {

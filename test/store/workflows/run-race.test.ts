@@ -265,7 +265,7 @@ it.each([
       void kept.get(what)!.then(() => {});
       await kept.get(what);
     },
-    { attempts: 1 },
+    { attempts: 1, visibilityMs: 30_000 },
   );
   await rejects(t.within(30_000, t.flow.result('a')), 'item-failed', text);
 });

@@ -1,0 +1,184 @@
+/** Handlers that return after a shutdown or their worker's stop. */
+import { describe, expect, it } from 'vitest';
+import type { ItemRun, Store } from '../../../src/store.ts';
+import { rig, whenAborted } from '../support/rig.ts';
+
+type Rig = ReturnType<typeof rig>;
+type Body = (t: Rig, signal: AbortSignal) => Promise<unknown>;
+
+const loop: Body = async (t, signal) => {
+  while (!signal.aborted) await t.sleep(100);
+};
+const seeing: Record<string, Body> = {
+  'polls `aborted`': loop,
+  'reads `reason`': async (t, signal) => {
+    while (signal.reason === undefined) await t.sleep(100);
+  },
+  'catches throwIfAborted()': (t, signal) =>
+    t
+      .sleep(1_500)
+      .then(() => signal.throwIfAborted())
+      .catch(() => {}),
+  'has a listener': (_, signal) =>
+    new Promise((resolve) => (signal.onabort = () => resolve('half'))),
+  'catches an aborted call': (_, signal) => whenAborted(signal).catch(() => {}),
+  'polls a derived signal': (t, signal) => loop(t, AbortSignal.any([signal])),
+};
+const notSeeing: Record<string, Body> = {
+  'never looks': (t) => t.sleep(1_500),
+  'looked only before': (t, signal) => t.sleep(signal.aborted ? 0 : 1_500),
+};
+const bodies = [
+  ...Object.entries(seeing).map(([name, body]) => [name, body, true] as const),
+  ...Object.entries(notSeeing).map(([name, body]) => [name, body, false] as const),
+];
+
+/** Stops the first instance a second after the work has begun. */
+async function stopSoon(t: Rig, stop: () => unknown = () => t.store.close()): Promise<void> {
+  await t.pass(1_000);
+  void stop();
+  await t.pass(2_000);
+}
+
+describe.each(bodies)('a handler that %s, and returns', (_, body, runsAgain) => {
+  it.each(['shutdown', 'stop'])('of a job, at a %s', async (how) => {
+    const t = rig();
+    const stop = new AbortController();
+    const handler = (_: unknown, { signal, writes }: ItemRun) =>
+      body(t, signal).then(() => writes.put('done', 'yes'));
+    void t.queue.work(handler, { signal: stop.signal });
+    await t.queue.push(1, { id: 'job' });
+    await stopSoon(t, how === 'stop' ? () => stop.abort() : undefined);
+    expect(await t.remote.get('job')).toMatchObject(
+      runsAgain ? { state: 'waiting', attempts: 0 } : { state: 'completed' },
+    );
+    expect(await t.other.get('done')).toBe(runsAgain ? undefined : 'yes');
+  });
+
+  it.each(['its own', "the run's"])('of a step, with %s signal', async (whose) => {
+    const t = rig();
+    void t.store
+      .workflow('w')
+      .work((_, run) =>
+        run.step('s', (step) =>
+          body(t, (whose === 'its own' ? step : run).signal).then(() => 'first'),
+        ),
+      );
+    await t.store.workflow('w').push(1, { id: 'run' });
+    await stopSoon(t);
+    void t.other.workflow('w').work((_, run) => run.step('s', () => 'second'));
+    expect(await t.within(1_000, t.other.workflow('w').result('run'))).toBe(
+      runsAgain ? 'second' : 'first',
+    );
+  });
+
+  it('of a lock inside a job', async () => {
+    const t = rig();
+    void t.queue.work(() => t.store.lock('l', ({ signal }) => body(t, signal)));
+    await t.queue.push(1, { id: 'job' });
+    await stopSoon(t);
+    expect((await t.remote.get('job'))?.state).toBe(runsAgain ? 'waiting' : 'completed');
+  });
+
+  it.each(['alone', 'in a job'])('of once(), %s', async (where) => {
+    const t = rig();
+    const once = (given?: AbortSignal) =>
+      t.store.once('o', ({ signal }) => body(t, given ?? signal).then(() => 'first'));
+    const first = where === 'alone' ? once().catch(({ code }) => code) : undefined;
+    if (first === undefined) void t.queue.work((_, { signal }) => once(signal));
+    await t.queue.push(1);
+    await stopSoon(t);
+    if (first !== undefined) expect(await first).toBe(runsAgain ? 'closing' : 'first');
+    expect(await t.other.once('o', () => 'second')).toBe(runsAgain ? 'second' : 'first');
+  });
+
+  it('of a scheduled run', async () => {
+    const t = rig();
+    const schedule = (store: Store, work: (signal: AbortSignal) => unknown) =>
+      store.schedule('s', '0 0 1 1 *', ({ signal }) => work(signal));
+    schedule(t.store, (signal) => body(t, signal));
+    await t.pass(100);
+    await t.store.runSchedule('s');
+    await stopSoon(t);
+    schedule(t.other, () => t.seen.push('again'));
+    await t.pass(1_000);
+    expect(t.seen).toEqual(runsAgain ? ['again'] : []);
+  });
+});
+
+it.each([
+  ['with its writes after the stop', 'completed'],
+  ['directly after the stop', 'completed'],
+  ['as part of its work', 'waiting'],
+])('a job that pushes %s is %s', async (how, state) => {
+  const t = rig();
+  const rest = t.store.queue('rest');
+  void t.queue.work(async (_, { signal, writes }) => {
+    void whenAborted(signal).catch(() => {});
+    while (!signal.aborted) {
+      await t.sleep(300);
+      if (how === 'as part of its work') await rest.push(1);
+    }
+    if (how.startsWith('with')) writes.push(rest, 1);
+    if (how.startsWith('directly')) await rest.push(1);
+  });
+  await t.queue.push(1, { id: 'job' });
+  await stopSoon(t);
+  expect((await t.remote.get('job'))?.state).toBe(state);
+});
+
+it('a step that finishes beside one that saw the stop is recorded', async () => {
+  const t = rig();
+  const work = (store: Store, body: Body) =>
+    void store
+      .workflow('w')
+      .work((_, run) =>
+        Promise.all([
+          run.step('charge', () => t.sleep(1_500).then(() => t.seen.push('charged'))),
+          run.step('send', ({ signal }) => body(t, signal).then(() => t.seen.push('sent'))),
+        ]),
+      );
+  work(t.store, loop);
+  await t.store.workflow('w').push(1);
+  await stopSoon(t);
+  work(t.other, async () => {});
+  await t.pass(2_000);
+  expect(t.seen).toEqual(['sent', 'charged', 'sent']);
+});
+
+it('a scheduled run that stops its own schedule has finished', async () => {
+  const t = rig();
+  const job = t.store.schedule('s', '* * * * *', async ({ signal }) => {
+    await job.stop();
+    t.seen.push(signal.aborted);
+  });
+  await t.pass(61_000);
+  expect([t.seen, (await t.other.jobs())[0]?.last?.attempts]).toEqual([[true], 1]);
+});
+
+describe('an attempt without progress', () => {
+  it('may take an hour by default, and is logged less and less often', async () => {
+    const t = rig();
+    void t.queue.work((_, { signal }) => whenAborted(signal));
+    await t.queue.push(1, { id: 'job' });
+    await t.pass(3_599_000);
+    expect(await t.remote.get('job')).toMatchObject({ state: 'running', attempts: 1 });
+    const logged = t.cluster.lines.filter(({ text }) => text.includes('without progress'));
+    expect(logged.map(({ fields }) => fields)).toMatchObject(
+      [1, 2, 4, 8, 16, 32].map((minutes) => ({ id: 'job', quietMs: minutes * 60_000 })),
+    );
+    await t.pass(1_500);
+    expect((await t.remote.get('job'))?.error).toContain('visibility timeout');
+  });
+
+  it('is not logged if it reports progress, or if the program has set its timeout', async () => {
+    const t = rig('native', { visibilityMs: 600_000 });
+    void t.queue.work(() => t.sleep(200_000));
+    void t.store.queue('reporting').work(async (_, { progress }) => {
+      for (let step = 0; step < 5; step++) await t.sleep(40_000).then(() => progress(step));
+    });
+    await Promise.all([t.queue.push(1), t.store.queue('reporting').push(1)]);
+    await t.pass(201_000);
+    expect(t.cluster.lines).toEqual([]);
+  });
+});
