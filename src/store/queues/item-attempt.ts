@@ -7,12 +7,7 @@ import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
-import {
-  type ClaimRef,
-  type GrantDetails,
-  type RetryPolicy,
-  timeoutMessage,
-} from '../../primitives/queue/lifecycle.ts';
+import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { Ending } from '../../primitives/queue/wind-down.ts';
 import { releaseItem, reportProgress } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
@@ -31,15 +26,14 @@ import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
 import type { Work } from '../runtime/work.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
-import { lostHint } from '../workflows/lost-promises.ts';
 import { warnAbout, warnAboutOwnPush } from '../workflows/misuse.ts';
 import { MissingPatch } from '../workflows/patch-check.ts';
 import { complete, continueAsNew } from '../workflows/run-reports.ts';
-import type { StepHost, Suspension } from '../workflows/step-host.ts';
+import type { Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
-import { ClaimExtension, keepingClaim } from './claim-extension.ts';
-import { ClaimTimer } from './claim-timer.ts';
+import { AttemptTimeout, type TimedAttempt } from './attempt-timeout.ts';
+import { keepingClaim } from './claim-extension.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
 import type { FreedIds } from './freed-ids.ts';
 import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
@@ -78,7 +72,7 @@ type Outcome = Returned | { readonly error: unknown };
 const isEndRejected = (error: unknown): boolean =>
   isRejection(error) || hasCode(error, 'workflow-mismatch');
 
-export class ItemAttempt implements StepHost {
+export class ItemAttempt implements TimedAttempt {
   readonly context: QueueContext;
   readonly id: string;
   readonly claim: ClaimRef;
@@ -95,9 +89,8 @@ export class ItemAttempt implements StepHost {
   readonly details: GrantDetails;
   readonly #span: OpenSpan | undefined;
   #handling: Handling<ItemAttempt>;
-  #timer: ClaimTimer | undefined;
-  #endIo: (() => void) | undefined;
-  #extension: ClaimExtension | undefined;
+  /** Created once the handler outlasts its first turn, or starts a step. */
+  #timeout: AttemptTimeout | undefined;
   /** Set once the handler has settled, is suspended or was abandoned. */
   #ending: Ending | undefined;
   #isFatal = false;
@@ -145,7 +138,7 @@ export class ItemAttempt implements StepHost {
     return this.#report === undefined;
   }
 
-  get #steps(): StepRunner | undefined {
+  get steps(): StepRunner | undefined {
     return this.#handling.host === this ? this.#handling.steps : undefined;
   }
 
@@ -226,8 +219,8 @@ export class ItemAttempt implements StepHost {
 
   /** Starts the timer of the visibility timeout, unless the handler was quick enough to need none. */
   watchTimeout(elapsedMs: number): void {
-    if (this.undecided && this.#timer === undefined)
-      this.#armTimeout(this.details.leftMs - elapsedMs);
+    if (this.undecided && !this.#timeout?.isArmed)
+      this.#timing.restart(this.details.leftMs - elapsedMs);
   }
 
   /** @param isStop the worker is stopping, so a handler that sees the signal and returns has not finished */
@@ -235,7 +228,7 @@ export class ItemAttempt implements StepHost {
     this.aborted = true;
     const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
     if (this.#handling.host === this) this.#handling.signal.abort(() => reason, onSeen);
-    this.#steps?.state.abort(isStop);
+    this.steps?.state.abort(isStop);
     if (this.#ending !== undefined || this.#stopped !== undefined) return;
     this.#stopped = new CancelController();
     void isStuck(this.context, this.#owner.abandonAfterMs, this.logFields, this.#stopped).then(
@@ -266,7 +259,7 @@ export class ItemAttempt implements StepHost {
       if (this.#ending !== undefined) resolve(this.#ending);
       else this.#stopped!.subscribe(() => resolve(this.#ending!));
     });
-    void reportCancelled(this, this.#steps, ended);
+    void reportCancelled(this, this.steps, ended);
   }
 
   /**
@@ -279,30 +272,20 @@ export class ItemAttempt implements StepHost {
 
   renewed(): void {
     this.progressMs = this.context.core.clock.monotonicMs();
-    if (this.undecided) this.#armTimeout(this.context.policy.visibilityMs);
+    if (this.undecided) this.#timing.restart(this.context.policy.visibilityMs);
   }
 
   keepClaim(): void {
-    if (!this.#timer?.needsRenewal || !this.undecided || !this.#steps?.state.isActive) return;
-    if (this.#extension?.covers(0)) return this.renewed();
-    this.#timer.needsRenewal = false;
-    const { core, queue } = this.context;
-    const renew = () => core.executor.run(reportProgress, { queue, claim: this.claim });
-    this.#steps.commands.request('renew the claim of a running step', renew).then(
-      () => this.renewed(),
-      (err: unknown) => core.logger.warn({ ...this.logFields, err }, 'could not renew a claim'),
-    );
+    this.#timeout?.keepClaim();
   }
 
   extendClaim(timeoutMs: number): Promise<void> | undefined {
-    const { core, policy } = this.context;
-    const fits = timeoutMs <= policy.visibilityMs / 2 && this.#timer?.isEarly !== false;
-    if (fits || !core.executor.cluster.isNative) return undefined;
-    this.#extension ??= new ClaimExtension(this.context, this.claim);
-    if (this.#extension.covers(timeoutMs)) return void this.renewed();
-    return this.#steps!.commands.request('extend the claim of a step', () =>
-      this.#extension!.extend(timeoutMs),
-    ).then(() => this.renewed());
+    return this.#timing.extendClaim(timeoutMs);
+  }
+
+  timeOut(error: QuorateError): void {
+    void this.#decide(() => this.#fail(error));
+    this.abort(error);
   }
 
   fail(error: unknown): void {
@@ -330,7 +313,7 @@ export class ItemAttempt implements StepHost {
 
   suspend(wanted: Suspension): void {
     const { core, queue } = this.context;
-    const steps = this.#steps!;
+    const steps = this.steps!;
     this.#endHandler('stopped');
     const isCrowded =
       steps.state.keptEpoch !== undefined &&
@@ -364,7 +347,7 @@ export class ItemAttempt implements StepHost {
     const progress = value === undefined ? undefined : jsonText(value);
     if (progress !== undefined && progress.length > progressLengthMax)
       throw tooLarge(progress.length, progressLengthMax);
-    this.#steps?.progressed();
+    this.steps?.progressed();
     const sent = core.executor
       .run(reportProgress, { queue, claim: this.claim, progress })
       .then(() => this.renewed());
@@ -379,21 +362,9 @@ export class ItemAttempt implements StepHost {
     return sent;
   }
 
-  #armTimeout(delayMs: number): void {
-    const { core, policy, workflow } = this.context;
-    this.#timer ??= new ClaimTimer(core.clock, {
-      onHalfway: workflow && (() => this.keepClaim()),
-      onTimeout: () => {
-        // An outage is not the handler's fault. The store's response shows whether the claim lasts.
-        if (workflow && this.#steps?.commands.isWaiting) return this.renewed();
-        const error = new QuorateError('timeout', timeoutMessage(policy) + lostHint(this.#steps));
-        void this.#decide(() => this.#fail(error));
-        this.abort(error);
-      },
-    });
-    this.#timer.restart(delayMs);
-    this.#endIo?.();
-    this.#endIo = core.client.backend.expectIo(undefined, Math.min(delayMs, this.context.stallMs));
+  get #timing(): AttemptTimeout {
+    this.#timeout ??= new AttemptTimeout(this);
+    return this.#timeout;
   }
 
   #endHandler(ending: Ending): void {
@@ -405,8 +376,7 @@ export class ItemAttempt implements StepHost {
 
   /** Only the first outcome counts. */
   #decide(report: () => Promise<unknown>): Promise<void> {
-    this.#timer?.cancel();
-    this.#endIo?.();
+    this.#timeout?.cancel();
     this.#report ??= report().then(() => {
       this.#span?.end();
       this.#owner.reported(this);
@@ -432,7 +402,7 @@ export class ItemAttempt implements StepHost {
         { action: 'complete a queue item', fields: this.logFields, isFinal },
         () => {
           attempts++;
-          return keepingClaim(this, complete(this, this.#steps, args, writes?.blobs));
+          return keepingClaim(this, complete(this, this.steps, args, writes?.blobs));
         },
       );
       if (isCompleted) {
@@ -473,7 +443,7 @@ export class ItemAttempt implements StepHost {
   }
 
   async #fail(err: unknown): Promise<void> {
-    const failed = { err, steps: this.#steps, isFatal: this.#isFatal };
+    const failed = { err, steps: this.steps, isFatal: this.#isFatal };
     this.#span?.fail(err);
     // The session's lease now expires, and the store handles the item as after any crash.
     if (!this.session.alive && !isPermanent(err))
