@@ -58,6 +58,23 @@ describe('a live query', () => {
     ]);
   });
 
+  it('runs again every ten seconds while it has viewers, so it follows the clock', async () => {
+    const t = rig();
+    const isOpen = vi.fn(() => t.now() < 25_000);
+    const shop = await t.store.machine('m', machine({ state: {}, commands: {}, queries: { isOpen } }));
+    const left = new AbortController();
+    const { seen } = watch(shop.live.isOpen(undefined, { signal: left.signal }));
+    await t.pass(29_999);
+    expect([seen, isOpen.mock.calls.length]).toEqual([[true], 3]);
+    await t.pass(1);
+    expect(seen).toEqual([true, false]);
+    left.abort();
+    await t.pass(5_000);
+    watch(shop.live.isOpen());
+    await t.pass(9_999);
+    expect(isOpen).toHaveBeenCalledTimes(5);
+  });
+
   it('follows a read set that moves, and one that is too large to keep', async () => {
     const t = await open();
     const [linked, sum] = [watch(t.a.live.linked()), watch(t.a.live.sum(2_500))];

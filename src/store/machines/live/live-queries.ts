@@ -1,4 +1,5 @@
 /** The live queries of one machine, indexed by the keys that they have read. */
+import type { Cancel } from '../../../ports/callbacks.ts';
 import type { ByteString } from '../../../primitives/byte-string.ts';
 import type { Copy } from '../copy.ts';
 import type { Follower } from '../follower.ts';
@@ -6,12 +7,17 @@ import { headKey } from '../layout.ts';
 import { type LiveOwner, LiveQuery, type RunQuery } from './live-query.ts';
 import type { LiveTasks } from './live-tasks.ts';
 
+/** A query may read the clock, so it also runs at this interval. */
+const refreshMs = 10_000;
+
 export class LiveQueries implements LiveOwner {
   readonly tasks: LiveTasks;
   readonly #follower: Follower;
   readonly #byId = new Map<string, LiveQuery>();
   readonly #readers = new Map<ByteString, Set<LiveQuery>>();
   #loads = 0;
+  /** Set while there are queries. */
+  #cancelRefresh: Cancel | undefined;
 
   constructor(tasks: LiveTasks, follower: Follower) {
     this.tasks = tasks;
@@ -26,13 +32,17 @@ export class LiveQueries implements LiveOwner {
   open(id: string, run: RunQuery): LiveQuery {
     if (!this.#byId.has(id)) this.#byId.set(id, new LiveQuery(this, id, run));
     this.copy.onChange = this.#invalidate;
+    this.#cancelRefresh ??= this.tasks.every(refreshMs, () => this.#invalidateAll());
     return this.#byId.get(id)!;
   }
 
   remove({ id }: LiveQuery): void {
     this.#byId.delete(id);
+    if (this.#byId.size > 0) return;
+    this.#cancelRefresh?.();
+    this.#cancelRefresh = undefined;
     const copy = this.#follower.latest?.copy;
-    if (this.#byId.size === 0 && copy !== undefined) copy.onChange = undefined;
+    if (copy !== undefined) copy.onChange = undefined;
   }
 
   follow(query: LiveQuery, before: Iterable<ByteString>, after: Iterable<ByteString>): void {
@@ -55,6 +65,10 @@ export class LiveQueries implements LiveOwner {
     if (this.#byId.size === 0) return;
     if (!isReloaded) return this.#invalidate(headKey);
     this.copy.onChange = this.#invalidate;
+    this.#invalidateAll();
+  }
+
+  #invalidateAll(): void {
     for (const query of this.#byId.values()) query.invalidate();
   }
 

@@ -1,5 +1,6 @@
 /** Runs a store's live queries and delivers their results in order, a short slice at a time. */
 
+import type { Cancel } from '../../../ports/callbacks.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import { endOfTurn, nextSlice } from '../../../ports/sleep.ts';
 import { handlerContext } from '../../runtime/handler-context.ts';
@@ -32,6 +33,19 @@ export class LiveTasks {
     this.#isRunning = true;
     // Viewers share a run, so it must not see the async context of any of them.
     void handlerContext.detached(() => this.#run());
+  }
+
+  /** Calls `callback` at an interval. The timer retains the async context of no viewer. */
+  every(intervalMs: number, callback: () => void): Cancel {
+    let cancel: Cancel;
+    const arm = (): void => {
+      cancel = this.#clock.after(intervalMs, () => {
+        arm();
+        callback();
+      });
+    };
+    handlerContext.detached(arm);
+    return () => cancel();
   }
 
   async #run(): Promise<void> {
