@@ -22,6 +22,11 @@ export class ClusterClock {
     return Math.floor(Number.isFinite(nowMs) ? nowMs : Math.max(0, this.#clock.wallMs()));
   }
 
+  /** The monotonic time at which cluster time reaches `atMs`, unless it jumps before. */
+  monotonicAt(atMs: number): number {
+    return atMs - this.#offsetMs;
+  }
+
   /** A follower resets its estimate on each new time, so the drift of its clock never adds up. */
   observe(loggedMs: number, isLeader: boolean): void {
     const offsetMs = loggedMs - this.#clock.monotonicMs();

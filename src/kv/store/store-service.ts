@@ -85,6 +85,7 @@ export class StoreService {
   #loggedMs: number | undefined;
   /** The revision before this leader's first command. It has applied all earlier entries by then. */
   #ledSinceRevision: number | undefined;
+  /** `atMs` is monotonic time, because cluster time jumps when downtime is counted. */
   #tick: { readonly atMs: number; readonly cancel: Cancel } | 'running' | undefined;
   #closed = false;
 
@@ -327,7 +328,7 @@ export class StoreService {
     // If the last entry left overdue timers or a migration, the next tick follows at once.
     const pauseMs = leftMs < 0 ? 0 : Math.max(leftMs, tickMs.min);
     const atMs = format.nowMs + Math.min(pauseMs, regularMs);
-    if (this.#tick !== undefined && this.#tick.atMs <= atMs) return;
+    if (this.#tick !== undefined && this.#tick.atMs <= this.#time.monotonicAt(atMs)) return;
     withAdditions(() => this.#scheduleTick(atMs));
   }
 
@@ -342,7 +343,7 @@ export class StoreService {
       if (delayMs > 0) this.#advance();
       else void this.#logTick();
     });
-    this.#tick = { atMs, cancel };
+    this.#tick = { atMs: this.#time.monotonicAt(atMs), cancel };
   }
 
   async #logTick(): Promise<void> {

@@ -61,7 +61,10 @@ describe('a live query', () => {
   it('runs again every ten seconds while it has viewers, so it follows the clock', async () => {
     const t = rig();
     const isOpen = vi.fn(() => t.now() < 25_000);
-    const shop = await t.store.machine('m', machine({ state: {}, commands: {}, queries: { isOpen } }));
+    const shop = await t.store.machine(
+      'm',
+      machine({ state: {}, commands: {}, queries: { isOpen } }),
+    );
     const left = new AbortController();
     const { seen } = watch(shop.live.isOpen(undefined, { signal: left.signal }));
     await t.pass(29_999);

@@ -399,3 +399,13 @@ it("a timestamp in the log never sets the leader's cluster clock back, but does 
   }
   expect(t.seen).toEqual([510, 520, 510]);
 });
+
+it('a tick that was planned before downtime was counted delays no later timer', async () => {
+  const t = rig();
+  await t.store.put('session', '', { ttlMs: 900_000 });
+  const { service, machine } = t.cluster.memory;
+  await service.resume(service.nowMs + 900_001);
+  const revision = await t.store.put('code', '', { ttlMs: 1_000 });
+  await t.pass(1_000);
+  expect([machine.model.revision, machine.model.keyCount]).toEqual([revision + 1, 0]);
+});
