@@ -69,9 +69,9 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
-  recoveryBug('flush without reporting lost writes', 48, {
-    module: 'store/backends/calls/unflushed-writes',
-    find: 'return lost > after;',
-    replace: 'return false;',
+  recoveryBug('flush without reporting lost writes', 54, {
+    module: 'store/runtime/flush',
+    find: 'if (spansRestore(before, after))',
+    replace: 'if (false)',
   }),
 ];

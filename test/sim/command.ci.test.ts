@@ -25,10 +25,8 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 /** Plants the bug in every process started from now on. */
 function planting(): string {
   const hook = JSON.stringify(pathToFileURL(path.join(distPath, 'test/planted-bugs/hook.js')).href);
-  const script = `import { register } from 'node:module'; register(${hook}, { data: '${bug}' });`;
-  // Newer Node versions deprecate `register`, but the oldest supported one has no alternative.
-  const quiet = '--disable-warning=DEP0205';
-  return `${quiet} --import data:text/javascript,${encodeURIComponent(script)}`;
+  const script = `import { plant } from ${hook}; plant('${bug}');`;
+  return `--import data:text/javascript,${encodeURIComponent(script)}`;
 }
 
 /** Runs a command line verbatim, with the built CLI in place of `npx quorate`. */
