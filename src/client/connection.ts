@@ -143,12 +143,14 @@ export class Connection {
 
   /**
    * Dials all endpoints at once, and moves to one that accepts. Trying them in turn would cost a timeout
-   * for each host that is gone. Resolves to false if none has accepted after `timeoutMs`.
+   * for each host that is gone. Resolves to false if none has accepted after `timeoutMs`, or later if
+   * one has responded and is still setting up TLS.
    * @throws QuorateError `version-mismatch` if only older members respond, whose cluster is not gone
    */
   async findLive(timeoutMs: number): Promise<boolean> {
     const { clock } = this.#init.ports;
     const isUp = (endpoint: string) => this.#peers.isLinkUp(this.#links.get(endpoint) ?? -1);
+    const isEncrypting = (link: LinkId) => this.#peers.isLinkEncrypting(link);
     const untilMs = clock.monotonicMs() + timeoutMs;
     this.#olderMember = undefined;
     for (const endpoint of this.#endpoints) {
@@ -158,7 +160,8 @@ export class Connection {
       this.#linkTo(endpoint);
     }
     this.#scheduleFlush();
-    while (!this.#closed && clock.monotonicMs() < untilMs) {
+    let wasEncrypting = false;
+    while (!this.#closed && (wasEncrypting || clock.monotonicMs() < untilMs)) {
       // Search from the current endpoint, so that the one that failed last is considered last.
       const { length } = this.#endpoints;
       const live = this.#endpoints.findIndex((_, step) =>
@@ -168,7 +171,9 @@ export class Connection {
         this.#at = (this.#at + live) % length;
         return true;
       }
+      wasEncrypting = this.#links.values().some(isEncrypting);
       await sleep(clock, FIND_POLL_MS);
+      wasEncrypting ||= this.#links.values().some(isEncrypting);
     }
     if (this.#olderMember !== undefined) throw this.#olderMember;
     return false;

@@ -85,8 +85,8 @@ export interface MemberOptions {
   /** Metadata that other members can read, such as this member's client URL. Default: none. */
   readonly tags?: Readonly<Record<string, string>>;
   /**
-   * A shared secret that authenticates peers without TLS. The secret is never transmitted, but
-   * traffic is not encrypted. With a list, peers need one of its secrets, which allows rotation.
+   * A shared secret that authenticates peers and encrypts their traffic. It is never transmitted.
+   * With a list, peers need one of its secrets, which allows rotation.
    * Default: none.
    */
   readonly secret?: string | readonly string[];

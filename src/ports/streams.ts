@@ -4,7 +4,7 @@
  * A connection may break, stall, or stay half open for a long time, but what it delivers arrives in
  * order. TCP's checksum is weak, so frames carry their own.
  *
- * TLS is 1.2 or later, and there is no way to skip verification: a certificate that is expired,
+ * TLS is 1.2 or later, and there is no way to skip the verification of credentials: a certificate that is expired,
  * revoked, from another authority or for another name is refused. Certificates and revocation lists
  * can be reloaded without a restart. Handshakes time out, and a peer that reads slowly cannot hold
  * more than a bounded amount of memory.
@@ -203,6 +203,13 @@ export interface Stream {
   /** Suspends `received` until `resume()`, which applies backpressure to the peer. */
   pause(): void;
   resume(): void;
+  /**
+   * Continues over TLS after what was written, with a generated certificate that nobody verifies. Calls
+   * back with the fingerprint of the server's, which the caller must authenticate. A failure closes the
+   * stream. Absent without TLS; not for a stream with `mayReuseBuffer`.
+   * @internal
+   */
+  encrypt?(side: 'client' | 'server', then: (fingerprint: string) => void): void;
 }
 
 /** An address of this machine. */

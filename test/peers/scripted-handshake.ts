@@ -44,6 +44,7 @@ export const helloOf = (changes: Partial<Hello> = {}): Uint8Array =>
     session: 4711,
     to: 1,
     secret: false,
+    encrypts: false,
     callsOnly: false,
     features: ['release-0.8', 'later'],
     nonce: new Uint8Array(16).fill(3),

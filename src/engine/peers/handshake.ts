@@ -5,6 +5,7 @@
  *     magic, hello ──────────────▶   versions, cluster, addressee, use of a secret
  *     the same, and the member: known, not removed, same
  *     directory, named by its certificate  ◀───────── welcome
+ *     with a secret: TLS ◀───────▶
  *     proof ─────────────────────▶   the proof, then the member
  *     the proof       ◀───────────── proof
  *
@@ -16,8 +17,9 @@
  * With several secrets, the listener accepts a proof of any and responds with the same one. The dialer
  * tries them in order, one per connection, which also works with a listener that has only one.
  *
- * The secret authenticates peers but does not protect later traffic from tampering. That requires
- * TLS.
+ * With a secret and without the user's `tls`, both hellos offer encryption, and the rest runs over TLS
+ * with a generated certificate. Nobody verifies that, but the proofs cover it, so a relay that shows its
+ * own fails them. So does one that removes an offer. Only a peer of release 0.8 makes none.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
@@ -110,7 +112,7 @@ export class Handshake {
 
   /** Encodes the dialer's hello, which follows the magic. */
   greet(link: Link): Uint8Array {
-    link.helloSent = encodeHello(this.#hello(link.peer, link.byAddress));
+    link.helloSent = encodeHello(this.#hello(link, link.peer, link.byAddress));
     return link.helloSent;
   }
 
@@ -123,6 +125,15 @@ export class Handshake {
     if (joined.length < magic.length) return nothing;
     link.preamble = magic;
     return joined.subarray(magic.length);
+  }
+
+  /**
+   * Whether this is the peer's hello, and TLS follows it.
+   * @throws QuorateError `malformed-message`, `version-mismatch`
+   */
+  startsEncryption(link: Link, { type, meta }: Frame): boolean {
+    if (type !== (link.dialed ? 'welcome' : 'hello') || link.encryption !== 'off') return false;
+    return this.#encrypts(link) && decodeHello(meta).encrypts;
   }
 
   /**
@@ -141,7 +152,7 @@ export class Handshake {
         this.#checkMember(link, hello);
         return { reply: 'proof', bytes: this.#ownProof(link), met: undefined };
       }
-      link.helloSent = encodeHello(this.#hello(hello.member, hello.callsOnly));
+      link.helloSent = encodeHello(this.#hello(link, hello.member, hello.callsOnly));
       return { reply: 'welcome', bytes: link.helloSent, met: undefined };
     }
     if (type !== 'proof' || helloReceived === undefined) {
@@ -210,7 +221,7 @@ export class Handshake {
     if (missing !== undefined) throw featureMissing(missing, `member ${member}`);
   }
 
-  #hello(to: MemberId, callsOnly: boolean): Hello {
+  #hello(link: Link, to: MemberId, callsOnly: boolean): Hello {
     const { clusterId, member, incarnation, features, mac, randomBytes } = this.self;
     const nonce =
       randomBytes?.(NONCE_BYTES) ??
@@ -218,7 +229,12 @@ export class Handshake {
     const secret = mac !== undefined;
     const { session } = this;
     const identity = { clusterId, member, incarnation, session, to };
-    return { ...protocol, ...identity, secret, callsOnly, features, nonce };
+    const encrypts = this.#encrypts(link);
+    return { ...protocol, ...identity, secret, encrypts, callsOnly, features, nonce };
+  }
+
+  #encrypts(link: Link): boolean {
+    return link.canEncrypt && this.self.mac !== undefined;
   }
 
   /** The checks that are possible before the peer has authenticated. */
@@ -326,15 +342,16 @@ function isEqual(proof: Uint8Array, expected: Uint8Array): boolean {
   return difference === 0;
 }
 
-/** The input to a proof's MAC: the prover's role and both hellos as sent. */
+/** The input to a proof's MAC: the prover's role, both hellos as sent, and any certificate. */
 function proven(link: Link, byDialer: boolean): Uint8Array {
   const sent = link.helloSent ?? nothing;
   const received = link.helloReceived ?? nothing;
-  return new ByteWriter()
+  const writer = new ByteWriter()
     .byte(byDialer ? 1 : 2)
     .bytes(link.dialed ? sent : received)
-    .bytes(link.dialed ? received : sent)
-    .finish();
+    .bytes(link.dialed ? received : sent);
+  if (link.fingerprint !== undefined) writer.bytes(new TextEncoder().encode(link.fingerprint));
+  return writer.finish();
 }
 
 const ownIdClaimed = 'another process claims to be member';

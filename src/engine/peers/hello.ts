@@ -30,6 +30,8 @@ export interface Hello {
   readonly to: MemberId;
   /** Whether the sender has a join secret, and so expects the recipient to have one. */
   readonly secret: boolean;
+  /** Whether the sender goes on over TLS if the recipient says the same. Never before release 0.9. */
+  readonly encrypts: boolean;
   /** The link carries only calls. Raft messages, if any, use another link. */
   readonly callsOnly: boolean;
   /** The features that the sender supports in addition to the protocol version. */
@@ -43,6 +45,7 @@ const FEATURES_MAX = 64;
 
 const SECRET = 1;
 const CALLS_ONLY = 2;
+const ENCRYPTS = 4;
 
 /** The maximum frame size until the handshake completes. */
 export const GREETING_BYTES_MAX = 8 * 1024;
@@ -56,7 +59,11 @@ export function encodeHello(hello: Hello): Uint8Array {
     .number(hello.incarnation)
     .number(hello.session)
     .number(hello.to)
-    .byte((hello.secret ? SECRET : 0) | (hello.callsOnly ? CALLS_ONLY : 0))
+    .byte(
+      (hello.secret ? SECRET : 0) |
+        (hello.callsOnly ? CALLS_ONLY : 0) |
+        (hello.encrypts ? ENCRYPTS : 0),
+    )
     .bytes(hello.nonce)
     .number(hello.features.length);
   for (const feature of hello.features) writer.bytes(new TextEncoder().encode(feature));
@@ -99,6 +106,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
     session,
     to,
     secret,
+    encrypts: (flags & ENCRYPTS) !== 0,
     callsOnly,
     features,
     nonce,

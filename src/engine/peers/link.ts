@@ -1,7 +1,7 @@
 /** The state of one peer connection: the remote identity, and the receive and send buffers. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
-import { FrameReader } from './frame.ts';
+import { type Frame, FrameReader } from './frame.ts';
 import { GREETING_BYTES_MAX, type Hello, magic } from './hello.ts';
 import { Outbox } from './outbox.ts';
 
@@ -44,6 +44,14 @@ export class Link {
   readonly outbox = new Outbox();
   /** The names in the peer's certificate; undefined without TLS. */
   certifiedNames: readonly string[] | undefined = undefined;
+
+  canEncrypt = false;
+  /** `due` until the driver is told to switch to TLS, and `starting` until it has. */
+  encryption: 'off' | 'due' | 'starting' | 'on' = 'off';
+  /** Once encryption is on: the fingerprint of the listener's certificate. */
+  fingerprint: string | undefined = undefined;
+  /** The welcome that a dialer responds to once encryption is on. */
+  heldWelcome: Frame | undefined = undefined;
 
   /** The handshake state: both hellos as sent, and the peer's hello decoded. */
   helloSent: Uint8Array | undefined = undefined;
@@ -107,9 +115,16 @@ export class Link {
     this.helloSent = undefined;
     this.helloReceived = undefined;
     this.hello = undefined;
+    this.encryption = 'off';
+    this.fingerprint = undefined;
     this.isUnverified = false;
     this.reader = new FrameReader(GREETING_BYTES_MAX);
     this.outbox.take();
+  }
+
+  /** Whether it is between plain text and TLS, when nothing may be sent or received. */
+  get isSwitching(): boolean {
+    return this.encryption === 'due' || this.encryption === 'starting';
   }
 
   /**

@@ -13,7 +13,13 @@ import { Handshake, type PeerRecord, type Self } from './handshake.ts';
 import { type Hello, magic } from './hello.ts';
 import { IdentityClaims } from './identity-claims.ts';
 import { Link, type LinkId } from './link.ts';
-import type { LinkAccepted, LinkReceived, PeerEffect, PeerEvent } from './peer-event.ts';
+import type {
+  LinkAccepted,
+  LinkConnected,
+  LinkReceived,
+  PeerEffect,
+  PeerEvent,
+} from './peer-event.ts';
 import type { RejectionOrigin } from './peer-handler.ts';
 import { PeerLinks } from './peer-links.ts';
 import type { PeerSettings } from './peer-settings.ts';
@@ -135,7 +141,8 @@ export class Links {
     const link = this.#links.get(event.link) ?? this.#restarted.get(event.link);
     if (link?.stream !== event.link) return;
     if (link.state === 'closed' && event.type !== 'link-closed') return;
-    if (event.type === 'link-connected') this.#connected(link, event.certifiedNames);
+    if (event.type === 'link-connected') this.#connected(link, event);
+    else if (event.type === 'link-encrypted') this.#encrypted(link, event.fingerprint);
     else if (event.type === 'link-received') this.#received(link, event);
     else if (event.type === 'link-blocked') link.blocked = event.blocked;
     else this.#closed(link, event.error);
@@ -176,6 +183,11 @@ export class Links {
         const buffers = link.outbox.take();
         this.#effects.push({ type: 'write', link: link.stream, buffers });
       }
+      if (link.encryption === 'due' && !isClosed) {
+        link.encryption = 'starting';
+        const side = link.dialed ? 'client' : 'server';
+        this.#effects.push({ type: 'encrypt', link: link.stream, side });
+      }
       if (!isClosed) continue;
       this.#effects.push({ type: 'close', link: link.stream });
       this.#restarted.delete(link.stream);
@@ -186,9 +198,15 @@ export class Links {
     return effects;
   }
 
-  #accepted({ link: id, certifiedNames, host: address = '' }: LinkAccepted): void {
+  #accepted({
+    link: id,
+    certifiedNames,
+    canEncrypt = false,
+    host: address = '',
+  }: LinkAccepted): void {
     const link = new Link({ id, dialed: false, peer: 0, address, nowMs: this.nowMs });
     link.certifiedNames = certifiedNames;
+    link.canEncrypt = canEncrypt;
     const unidentified = this.#count(({ dialed, state }) => !dialed && state === 'greeting');
     this.#links.set(id, link);
     if (this.#closing) this.end(link, lost('this member is closing'));
@@ -247,23 +265,38 @@ export class Links {
     this.#nextLink += 2;
     link.dialedName = name;
     this.#links.set(link.id, link);
-    this.#effects.push({ type: 'dial', link: link.id, address, peer, name });
+    this.#dial(link);
     return link.id;
   }
 
-  #connected(link: Link, certifiedNames: readonly string[] | undefined): void {
+  #dial({ stream, address, peer, dialedName: name }: Link): void {
+    const hasSecret = this.self.mac !== undefined;
+    this.#effects.push({ type: 'dial', link: stream, address, peer, name, hasSecret });
+  }
+
+  #connected(link: Link, { certifiedNames, canEncrypt = false }: LinkConnected): void {
     if (link.state !== 'dialing') return;
     link.state = 'greeting';
     link.certifiedNames = certifiedNames;
+    link.canEncrypt = canEncrypt;
     link.receivedMs = this.nowMs;
     link.outbox.raw(magic);
     link.outbox.frame('hello', this.handshake.greet(link));
+  }
+
+  #encrypted(link: Link, fingerprint: string): void {
+    const welcome = link.heldWelcome;
+    link.heldWelcome = undefined;
+    link.encryption = 'on';
+    link.fingerprint = fingerprint;
+    if (welcome !== undefined) this.attempt(link, () => this.#greeting(link, welcome));
   }
 
   #received(link: Link, { bytes, isBorrowed }: LinkReceived): void {
     link.receivedMs = this.nowMs;
     link.bytesIn += bytes.length;
     this.attempt(link, () => {
+      if (link.isSwitching) throw plainAfterHello();
       const own = link.preamble === magic ? bytes : this.handshake.strip(link, bytes);
       if (own === 'foreign') {
         this.#links.delete(link.id);
@@ -275,6 +308,7 @@ export class Links {
         if (link.state === 'greeting') this.#greeting(link, next);
         else this.#frame(link, next);
         if (isClosed(link)) return;
+        if (link.isSwitching && link.reader.pendingBytes > 0) throw plainAfterHello();
       }
     });
   }
@@ -294,7 +328,15 @@ export class Links {
       this.#onRejection(link, frame);
       return;
     }
+    const encrypts = this.handshake.startsEncryption(link, frame);
+    if (encrypts && link.dialed) {
+      // The listener has switched, so it could read neither a proof nor a rejection before this side has.
+      link.heldWelcome = { ...frame, meta: frame.meta.slice() };
+      link.encryption = 'due';
+      return;
+    }
     const { reply, bytes, met } = this.handshake.receive(link, frame);
+    if (encrypts) link.encryption = 'due';
     if (reply !== undefined) link.outbox.frame(reply, bytes);
     if (met !== undefined) this.#up(link, met);
   }
@@ -431,7 +473,7 @@ export class Links {
   /** Closes a link with an error, which is sent to the peer if it is connected. */
   #reject(link: Link, error: QuorateError): void {
     if (link.state === 'closed') return;
-    if (link.state !== 'dialing') {
+    if (link.state !== 'dialing' && !link.isSwitching) {
       link.outbox.frame('refusal', this.handshake.encodeRefusal(link, error));
     }
     this.#onRejected(link, error, { by: 'self', proven: true });
@@ -449,13 +491,12 @@ export class Links {
    * is accepted or none is left.
    */
   #restart(link: Link): void {
-    const { address, peer, dialedName: name } = link;
     this.#effects.push({ type: 'close', link: link.stream });
     this.#restarted.delete(link.stream);
     link.restart(this.#nextLink, this.nowMs);
     this.#nextLink += 2;
     this.#restarted.set(link.stream, link);
-    this.#effects.push({ type: 'dial', link: link.stream, address, peer, name });
+    this.#dial(link);
   }
 
   #onRejected(link: Link, error: QuorateError, by: Pick<RejectionOrigin, 'by' | 'proven'>): void {
@@ -508,6 +549,14 @@ export class Links {
 /** Rereads the state, which TypeScript has narrowed but a callback may have changed. */
 function isClosed(link: Link): boolean {
   return link.state === 'closed';
+}
+
+/** Such bytes must not pass for encrypted ones. */
+function plainAfterHello(): QuorateError {
+  return new QuorateError(
+    'malformed-message',
+    'the peer sent plain text after it had agreed on TLS',
+  );
 }
 
 function unknown(peer: MemberId): QuorateError {

@@ -14,6 +14,8 @@ export interface LinkAccepted {
    * and undefined without TLS.
    */
   readonly certifiedNames: readonly string[] | undefined;
+  /** Whether the stream is plain, and the driver can perform `encrypt` on it. */
+  readonly canEncrypt?: boolean;
 }
 
 /** A dial succeeded. */
@@ -22,6 +24,15 @@ export interface LinkConnected {
   readonly link: LinkId;
   /** As in {@link LinkAccepted}. */
   readonly certifiedNames?: readonly string[] | undefined;
+  readonly canEncrypt?: boolean;
+}
+
+/** The stream has switched to TLS. */
+export interface LinkEncrypted {
+  readonly type: 'link-encrypted';
+  readonly link: LinkId;
+  /** Of the listener's certificate: its own, or the one that the dialer was shown. */
+  readonly fingerprint: string;
 }
 
 export interface LinkReceived {
@@ -47,7 +58,8 @@ export interface LinkClosed {
   readonly error: QuorateError | null;
 }
 
-export type PeerEvent = LinkAccepted | LinkConnected | LinkReceived | LinkBlocked | LinkClosed;
+export type PeerEvent =
+  LinkAccepted | LinkConnected | LinkEncrypted | LinkReceived | LinkBlocked | LinkClosed;
 
 export type PeerEffect =
   /**
@@ -60,7 +72,11 @@ export type PeerEffect =
       readonly address: string;
       readonly peer: MemberId;
       readonly name: string | undefined;
+      /** Whether `encrypt` may follow. */
+      readonly hasSecret: boolean;
     }
+  /** Send what was written, then switch to TLS. */
+  | { readonly type: 'encrypt'; readonly link: LinkId; readonly side: 'client' | 'server' }
   | { readonly type: 'write'; readonly link: LinkId; readonly buffers: readonly Uint8Array[] }
   /** Send what was written, then close. */
   | { readonly type: 'close'; readonly link: LinkId }

@@ -123,6 +123,12 @@ export class Peers implements LinkOwner {
     return this.#links.get(id)?.state === 'up';
   }
 
+  /** Whether the peer has responded and agreed on TLS, but the handshake is not complete. */
+  isLinkEncrypting(id: LinkId): boolean {
+    const link = this.#links.get(id);
+    return link?.state === 'greeting' && link.encryption !== 'off';
+  }
+
   /** The member at the other end of a link dialed by address; undefined unless one is connected. */
   answering(id: LinkId): MemberId | undefined {
     const link = this.#links.get(id);

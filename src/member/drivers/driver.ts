@@ -151,6 +151,7 @@ export class Driver {
       }
       case 'dial':
       case 'write':
+      case 'encrypt':
       case 'close':
       case 'hand-over':
         this.#init.links.run(effect);

@@ -216,7 +216,14 @@ describe('links on loopback', () => {
       ...ports,
       deliver: (event) => void events.push(event),
     });
-    driver.run({ type: 'dial', link: 1, address: hostPort(at.b), peer: 0, name: undefined });
+    driver.run({
+      type: 'dial',
+      link: 1,
+      address: hostPort(at.b),
+      peer: 0,
+      name: undefined,
+      hasSecret: false,
+    });
     expect(events).toEqual([]);
     await untilReal(() => events.length > 0);
     expect(events[0]).toMatchObject({ type: 'link-connected', link: 1, certifiedNames: undefined });

@@ -205,6 +205,7 @@ export class LinkDriver {
     const driven = this.#links.get(effect.link);
     if (driven === undefined) return;
     if (effect.type === 'write') this.#write(driven, effect);
+    else if (effect.type === 'encrypt') this.#encrypt(driven, effect.side);
     else if (effect.type === 'close') this.#finish(driven);
     else this.#handOver(driven, effect.bytes);
   }
@@ -234,12 +235,13 @@ export class LinkDriver {
       return;
     }
     const tls = this.#connectTls(effect);
+    const mayEncrypt = effect.hasSecret && !tls && this.#init.streams.certificates !== undefined;
     driven.cancel = this.#init.streams.connect(
       {
         address,
         timeoutMs: connectMsMax,
         bufferedBytesMax,
-        mayReuseBuffer: true,
+        mayReuseBuffer: !mayEncrypt,
         ...(tls && { tls }),
       },
       (stream) => {
@@ -258,8 +260,14 @@ export class LinkDriver {
 
   #connected(driven: Driven, stream: Stream): void {
     this.#attach(driven, stream);
-    const certifiedNames = this.#namesOf(stream);
-    this.#init.deliver({ type: 'link-connected', link: driven.id, certifiedNames });
+    this.#init.deliver({ type: 'link-connected', link: driven.id, ...this.#securityOf(stream) });
+  }
+
+  #encrypt(driven: Driven, side: 'client' | 'server'): void {
+    driven.stream!.encrypt!(side, (fingerprint) => {
+      if (!driven.finished)
+        this.#init.deliver({ type: 'link-encrypted', link: driven.id, fingerprint });
+    });
   }
 
   #accepted(stream: Stream): void {
@@ -279,9 +287,13 @@ export class LinkDriver {
       this.#finish(driven);
       return;
     }
-    const certifiedNames = this.#namesOf(stream);
     const { host } = stream.remote;
-    this.#init.deliver({ type: 'link-accepted', link: driven.id, host, certifiedNames });
+    this.#init.deliver({
+      type: 'link-accepted',
+      link: driven.id,
+      host,
+      ...this.#securityOf(stream),
+    });
   }
 
   #refused(error: QuorateError, remote: Address): void {
@@ -293,8 +305,10 @@ export class LinkDriver {
     );
   }
 
-  #namesOf({ certificate }: Stream): readonly string[] | undefined {
-    return this.#credentials === undefined ? undefined : certifiedNames(certificate);
+  #securityOf(stream: Stream) {
+    return this.#credentials === undefined
+      ? { certifiedNames: undefined, canEncrypt: stream.encrypt !== undefined }
+      : { certifiedNames: certifiedNames(stream.certificate) };
   }
 
   #begin(id: LinkId): Driven {

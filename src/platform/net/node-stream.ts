@@ -16,6 +16,7 @@ import {
 import { tls } from '../node-modules.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { socketError } from '../system-errors.ts';
+import { ephemeralCertificate } from '../tls/ephemeral-certificate.ts';
 
 /** The TCP keep-alive delay. It detects dead peers where no higher layer sends heartbeats. */
 const keepAliveMs = 60_000;
@@ -30,7 +31,8 @@ export class NodeStream implements Stream {
   readonly remote: Address;
   readonly certificate: PeerCertificate | null;
   readonly protocol: string | null;
-  readonly #socket: net.Socket;
+  #socket: net.Socket;
+  #detach: (() => void) | undefined;
   readonly #highWaterBytes: number;
   readonly #bufferedBytesMax: number;
   #events: StreamEvents | undefined;
@@ -55,9 +57,11 @@ export class NodeStream implements Stream {
     this.protocol = (socket instanceof tls.TLSSocket && socket.alpnProtocol) || null;
     socket.setKeepAlive(true, keepAliveMs);
     // An error may occur before `subscribe`. It is reported through `closed`.
-    socket.on('error', (error) => {
-      this.#error ??= socketError(error, { doing: 'streaming', otherwise: 'connection-reset' });
-    });
+    socket.on('error', (error) => this.#failed(error));
+  }
+
+  #failed(error: unknown): void {
+    this.#error ??= socketError(error, { doing: 'streaming', otherwise: 'connection-reset' });
   }
 
   get bufferedBytes(): number {
@@ -67,17 +71,52 @@ export class NodeStream implements Stream {
   subscribe(events: StreamEvents): void {
     assert(this.#events === undefined, 'the stream already has a subscriber');
     this.#events = events;
+    this.#attach(events);
+  }
+
+  #attach(events: StreamEvents): void {
     const socket = this.#socket;
-    socket.on('data', (bytes: Buffer) => events.received(plainBytes(bytes)));
-    socket.on('drain', () => {
-      if (!this.#full) return;
-      this.#full = false;
-      events.drained?.();
+    const listeners = Object.entries({
+      data: (bytes: Buffer) => events.received(plainBytes(bytes)),
+      drain: () => {
+        if (!this.#full) return;
+        this.#full = false;
+        events.drained?.();
+      },
+      end: () => events.ended?.(),
+      close: () => {
+        this.#over = true;
+        events.closed(this.#error);
+      },
     });
-    socket.on('end', () => events.ended?.());
-    socket.on('close', () => {
-      this.#over = true;
-      events.closed(this.#error);
+    for (const [name, listener] of listeners) socket.on(name, listener);
+    this.#detach = () => {
+      for (const [name, listener] of listeners) socket.off(name, listener);
+    };
+  }
+
+  encrypt(side: 'client' | 'server', then: (fingerprint: string) => void): void {
+    const socket = this.#socket;
+    if (socket.destroyed) return;
+    const { secureContext, fingerprint } = ephemeralCertificate();
+    this.#detach!();
+    // No session is offered for resumption, so the server always shows its certificate.
+    const secure =
+      side === 'server'
+        ? new tls.TLSSocket(socket, { isServer: true, secureContext })
+        : tls.connect({ socket, secureContext, rejectUnauthorized: false });
+    this.#socket = secure;
+    this.#attach(this.#events!);
+    const fail = (error: unknown): void => {
+      this.#failed(error);
+      secure.destroy();
+    };
+    secure.on('error', fail);
+    if (side === 'server') return process.nextTick(then, fingerprint);
+    secure.once('secureConnect', () => {
+      const seen = secure.getPeerCertificate()?.fingerprint256;
+      if (seen) then(seen);
+      else fail(new Error('the peer has shown no certificate'));
     });
   }
 
