@@ -1,12 +1,12 @@
 /** `quorate/client`: access to a cluster's groups from a process that is not a member. */
 
-import type { NamesOf } from './base/known-options.ts';
-import { readOptions } from './base/lenient-options.ts';
+import { type NamesOf, readOptions } from './base/known-options.ts';
 import {
   type ClientMachines,
   type ConnectedClient,
   type ConnectOptions,
   connectOn,
+  connectOptionNames,
 } from './client/client.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { nodeRandom } from './platform/crypto/node-random.ts';
@@ -15,7 +15,6 @@ import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
-import { warnAboutLinkTls } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import { settled } from './ports/settled.ts';
 
@@ -122,8 +121,10 @@ export async function readAccess(
 export function connect<Machines extends ClientMachines = Record<never, never>>(
   given: WithAnyLogger<ConnectOptions<Machines>>,
 ): ConnectedClient<Machines> {
-  const options = withAdaptedLogger<ConnectOptions<Machines>>(given);
-  warnAboutLinkTls(options.tls);
+  const options = readOptions(
+    withAdaptedLogger<ConnectOptions<Machines>>(given),
+    connectOptionNames,
+  );
   if (options.tls?.credentials) checkEnforceable(options.tls.credentials);
   const ports = {
     clock: new NodeClock(),

@@ -1,7 +1,7 @@
 /** `quorate/cluster`: an operator's tools for clusters that manage their own membership. */
 
 import { QuorateError } from './base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { withLookUp } from './client/endpoint-source.ts';
 import { encryptionKeys } from './cluster/options.ts';
 import { BucketAccess } from './cluster/record/bucket-access.ts';
@@ -25,8 +25,9 @@ import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
 import { withApplicationSdk } from './platform/bucket/application-sdk.ts';
 import { nodePorts } from './platform/node-ports.ts';
+import { readLinkTls } from './ports/access-fields.ts';
 import type { Bucket } from './ports/application-bucket.ts';
-import type { BucketOptions, BucketUse } from './ports/bucket.ts';
+import { type BucketOptions, type BucketUse, readBucket } from './ports/bucket.ts';
 import { silentLogger } from './ports/logger.ts';
 
 export type { ClusterRestore } from './cluster/recovery/operator-restore.ts';
@@ -95,15 +96,19 @@ export interface FoundCluster extends Pick<ClusterLocation, 'secret' | 'tls'> {
   readonly endpoints: readonly string[];
 }
 
-const locationNames: NamesOf<ClusterLocation> = { bucket: true, secret: true, tls: true };
+const locationNames: NamesOf<ClusterLocation> = {
+  bucket: readBucket,
+  secret: true,
+  tls: readLinkTls,
+};
 const restoreNames: NamesOf<RestoreClusterOptions> = {
   ...locationNames,
   encryptionKey: true,
-  at: 'object',
+  at: true,
   dataDir: 'text',
-  into: true,
-  force: true,
-  dryRun: true,
+  into: readBucket,
+  force: 'boolean',
+  dryRun: 'boolean',
 };
 
 /**
@@ -112,7 +117,7 @@ const restoreNames: NamesOf<RestoreClusterOptions> = {
  * @throws QuorateError `file-not-found` if the bucket has no cluster, `bucket-failed`, `bucket-rejected`
  */
 export async function findCluster(options: ClusterLocation): Promise<FoundCluster> {
-  checkOptions(options, locationNames, true);
+  options = readOptions(options, locationNames);
   const { records, access } = await locate(options);
   const lookUp = async (): Promise<ReadonlyMap<string, string>> => {
     const record = await records.read();
@@ -132,7 +137,7 @@ export async function findCluster(options: ClusterLocation): Promise<FoundCluste
  *   `backup-damaged`, and as {@link findCluster}
  */
 export async function restoreCluster(options: RestoreClusterOptions): Promise<ClusterRestore> {
-  checkOptions(options, restoreNames, true);
+  options = readOptions(options, restoreNames);
   const { at, dataDir, into, force, dryRun } = options;
   const atMs = at?.getTime?.();
   if (at !== undefined && !Number.isFinite(atMs)) throw wrongValue('at', at, 'a valid Date');
@@ -159,7 +164,7 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
  * @throws QuorateError `wrong-secret`, `backup-damaged`, the file's errors, and as {@link findCluster}
  */
 export async function backupCluster(options: BackupClusterOptions): Promise<ClusterBackup> {
-  checkOptions(options, { ...locationNames, encryptionKey: true, to: 'object' }, true);
+  options = readOptions(options, { ...locationNames, encryptionKey: true, to: 'object' });
   const { to } = options;
   if (typeof to?.write !== 'function') throw wrongValue('to', to, 'the result of `backupFile()`');
   const host = { ...(await locate(options)), keys: encryptionKeys(options.encryptionKey) };
@@ -187,7 +192,7 @@ export async function backupCluster(options: BackupClusterOptions): Promise<Clus
  * @throws QuorateError `file-exists` if the directory has held a member
  */
 export async function bootstrapCluster(options: { readonly dataDir: string }): Promise<void> {
-  checkOptions(options, { dataDir: 'text' }, true);
+  options = readOptions(options, { dataDir: 'text' });
   await requestBootstrap(nodePorts(options));
 }
 

@@ -3,7 +3,7 @@
  * has it at `/ui/`.
  */
 import { QuorateError } from './base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { BackendConsole } from './console/backend-console.ts';
 import { Console } from './console/console.ts';
 import type { Rights } from './console/protocol.ts';
@@ -76,7 +76,7 @@ export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest
 export function consoleListener<Request extends ConsoleRequest = ConsoleRequest>(
   options: ConsoleListenerOptions<Request>,
 ): ConsoleListener<Request> {
-  checkOptions(options, listenerOptionNames, options?.store?.core?.isStrict === true);
+  options = readOptions(options, listenerOptionNames);
   const { authorize = () => 'none' as const } = options;
   const requests = new WeakMap<HttpExchange, Request>();
   // Authorize the application's original request, which carries its middleware's data.

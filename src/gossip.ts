@@ -3,8 +3,7 @@
  * values. It uses HashiCorp Serf's wire protocol, so it can share a cluster with `serf agent`.
  */
 
-import type { NamesOf } from './base/known-options.ts';
-import { readOptions } from './base/lenient-options.ts';
+import { kindsOf, type NamesOf, readOptions, unlessFalsy } from './base/known-options.ts';
 import type { Gossip, GossipConfig, RetryJoin, ValuesConfig } from './gossip/api.ts';
 import { openGossipOn } from './gossip/open.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
@@ -52,41 +51,40 @@ export interface OpenGossipOptions extends GossipConfig {
   readonly logger?: Logger;
 }
 
-const gossipOptionNames: NamesOf<OpenGossipOptions> = {
-  name: 'text',
-  bind: 'text',
-  advertise: 'text',
-  join: 'list',
-  retryJoin: 'object',
-  ignoreOldEvents: true,
-  tags: 'object',
-  key: true,
-  keyringPath: true,
-  preset: true,
-
-  settings: 'object',
-  rpc: true,
-  rpcAuthKey: true,
-  snapshotPath: true,
-  rejoinAfterLeave: true,
-  allowInsecure: true,
-  strictSecurity: true,
-  values: 'object',
-  signal: 'signal',
-  logger: 'logger',
-};
 const retryJoinNames: NamesOf<RetryJoin> = {
   addresses: 'list',
   intervalMs: 'number',
   attemptsMax: 'number',
 };
 const valuesNames: NamesOf<ValuesConfig> = {
-  entriesMax: true,
-  bytesMax: true,
-  valueBytesMax: true,
-  tombstoneMs: true,
-  driftMaxMs: true,
-  compareIntervalMs: true,
+  entriesMax: 'number',
+  bytesMax: 'number',
+  valueBytesMax: 'number',
+  tombstoneMs: 'number',
+  driftMaxMs: 'number',
+  compareIntervalMs: 'number',
+};
+const gossipOptionNames: NamesOf<OpenGossipOptions> = {
+  name: 'id',
+  bind: 'id',
+  advertise: 'id',
+  join: unlessFalsy('list'),
+  retryJoin: retryJoinNames,
+  ignoreOldEvents: 'boolean',
+  tags: 'object',
+  key: true,
+  keyringPath: 'text',
+  preset: ['lan', 'wan', 'local'],
+  settings: unlessFalsy(kindsOf(lanSettings)),
+  rpc: 'text',
+  rpcAuthKey: 'text',
+  snapshotPath: 'text',
+  rejoinAfterLeave: 'boolean',
+  allowInsecure: 'boolean',
+  strictSecurity: 'boolean',
+  values: valuesNames,
+  signal: 'signal',
+  logger: 'logger',
 };
 
 /**
@@ -107,8 +105,9 @@ const valuesNames: NamesOf<ValuesConfig> = {
  * ```
  */
 export function openGossip(options: WithAnyLogger<OpenGossipOptions> = {}): Promise<Gossip> {
-  const { logger = jsonLogger({ level: 'warn' }), ...config } = readGossipOptions(
+  const { logger = jsonLogger({ level: 'warn' }), ...config } = readOptions(
     withAdaptedLogger<OpenGossipOptions>(options),
+    gossipOptionNames,
   );
   const host = {
     clock: new NodeClock(),
@@ -128,13 +127,4 @@ export function openGossip(options: WithAnyLogger<OpenGossipOptions> = {}): Prom
 /** A new key of 32 random bytes in base64, for `key` and for `keys.install`. */
 export function createGossipKey(): string {
   return new NodeCrypto().randomBytes(32).toBase64();
-}
-
-function readGossipOptions(given: OpenGossipOptions): OpenGossipOptions {
-  const options = { ...readOptions(given, gossipOptionNames, ['logger', 'retryJoin']) };
-  const { settings, retryJoin, values } = options;
-  if (settings) options.settings = readOptions(settings, { ...lanSettings });
-  if (retryJoin !== undefined) options.retryJoin = readOptions(retryJoin, retryJoinNames);
-  if (values) options.values = readOptions(values, valuesNames);
-  return options;
 }

@@ -1,9 +1,8 @@
 /** `quorate`: replicated state machines embedded in an application. */
 
-import { wrongValue } from './base/known-options.ts';
-import { readOptions } from './base/lenient-options.ts';
+import { readOptions, wrongValue } from './base/known-options.ts';
 import { hasCluster } from './cluster/has-cluster.ts';
-import type { ClusterMemberOptions } from './cluster/options.ts';
+import { type ClusterMemberOptions, readCluster } from './cluster/options.ts';
 import { FIRST_VIEW_FILE } from './engine/cluster/first-view.ts';
 import { BackupFile } from './member/backup/backup-file.ts';
 import type { BackupSource } from './member/backup/backup-source.ts';
@@ -19,7 +18,7 @@ import {
   restoreMemberOn,
   restoreMemberOptionNames,
 } from './member/backup/restored-directory.ts';
-import { checkMemberOptions, readMemberOptions } from './member/check-options.ts';
+import { readMemberOptions } from './member/check-options.ts';
 import { type LostMajorityReport, recoverLostMajorityOn } from './member/cluster/lost-majority.ts';
 import { checkExposure } from './member/exposure.ts';
 import { mayBeFromFirstRelease } from './member/first-release.ts';
@@ -35,7 +34,7 @@ import type { TlsPorts } from './member/tls/credential-files.ts';
 import { ExpiryWatch } from './member/tls/expiry-watch.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { readWhole, writeWhole } from './platform/files/backup-file.ts';
-import { holdsMember, readSmallFile } from './platform/files/data-directory.ts';
+import { readSmallFile } from './platform/files/data-directory.ts';
 import { makeDirectoryAtomically } from './platform/files/snapshot-file.ts';
 import { temporaryDirectory } from './platform/files/temporary-directory.ts';
 import { nodePorts } from './platform/node-ports.ts';
@@ -172,24 +171,19 @@ export async function openMember(
   stated: WithAnyLogger<MemberOptions | ClusterMemberOptions>,
 ): Promise<Member> {
   const given = withAdaptedLogger<MemberOptions | ClusterMemberOptions>(stated);
-  if (hasCluster(given)) return openClusterMember(given);
-  const isExisting = typeof given?.dataDir === 'string' && (await holdsMember(given.dataDir));
-  const options = readMemberOptions(given, isExisting);
+  const options = readMemberOptions(given as MemberOptions, openMemberNames);
   const { dataDir, logger } = options;
   const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
+  if (hasCluster(options)) {
+    const { openManagedMember } = await import('./cluster/replica/open-replica.ts');
+    return watchingExpiry(ports, await openManagedMember(ports, options));
+  }
   await checkExposure(ports.streams, options);
   const isLegacy = (): boolean => mayBeFromFirstRelease(readSmallFile(dataDir, FIRST_VIEW_FILE));
   return watchingExpiry(ports, await openMemberOn(ports, options, { isLegacy }));
 }
 
-async function openClusterMember(options: ClusterMemberOptions): Promise<Member> {
-  const { cluster: _, ...plain } = options;
-  checkMemberOptions(plain as Partial<MemberOptions>, memberOptionNames, true);
-  const { openManagedMember } = await import('./cluster/replica/open-replica.ts');
-  const { dataDir, logger } = options;
-  const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
-  return watchingExpiry(ports, await openManagedMember(ports, options));
-}
+const openMemberNames = { ...memberOptionNames, cluster: readCluster };
 
 function watchingExpiry(ports: TlsPorts, member: Member): Member {
   if (!member.credentials) return member;
@@ -222,7 +216,7 @@ export async function recoverLostMajority(options: {
   /** Accepts a corrupt log and keeps its intact entries. Default false. */
   readonly repair?: boolean;
 }): Promise<LostMajorityReport> {
-  options = readOptions(options, { dataDir: true, repair: true });
+  options = readOptions(options, { dataDir: 'text', repair: 'boolean' });
   const { dataDir, repair = false } = options;
   const logger = nodePorts({ dataDir }).logger;
   const { bumpRevision } = await import('./kv/revision-bump.ts');
@@ -280,7 +274,7 @@ export function backupFile(path: string): BackupFile {
 export async function restoreMember(
   options: RestoreMemberOptions & { readonly dataDir: string },
 ): Promise<RestoredMember> {
-  options = readOptions(options, { ...restoreMemberOptionNames, dataDir: true }, ['groups']);
+  options = readOptions(options, { ...restoreMemberOptionNames, dataDir: 'text' });
   // Loaded on demand: nothing else in this entry point needs the key-value model.
   const { bumpRevision } = await import('./kv/revision-bump.ts');
   return makeDirectoryAtomically(options.dataDir, (dataDir) =>
@@ -301,7 +295,7 @@ export async function restoreMember(
 export function backupDirectory(
   options: { readonly dataDir: string } & DirectoryBackupOptions,
 ): AsyncGenerator<Uint8Array, void> {
-  options = readOptions(options, { ...directoryBackupOptionNames, dataDir: true }, ['groups']);
+  options = readOptions(options, { ...directoryBackupOptionNames, dataDir: 'text' });
   return directoryBackup(nodePorts({ dataDir: options.dataDir }), options);
 }
 
@@ -317,7 +311,7 @@ export function exportBackup(
   source: BackupSource | AsyncIterable<Uint8Array>,
   options: { readonly group?: string } = {},
 ): AsyncGenerator<string, void> {
-  options = readOptions(options, { group: true });
+  options = readOptions(options, { group: 'text' });
   return exportFrom(source, () => new NodeCrypto().createSha256(), options.group);
 }
 
@@ -342,6 +336,6 @@ export function exportBackup(
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   options = readOptions(options, testClusterOptionNames);
-  readMemberOptions(options.options ?? {});
+  readMemberOptions(withAdaptedLogger<Partial<MemberOptions>>(options.options ?? {}));
   return TestCluster.open({ open: openMember, directory: temporaryDirectory }, options);
 }

@@ -18,7 +18,7 @@ import { guarded } from './adapters/nestjs/signals.ts';
 import { closeStores, tracked } from './adapters/nestjs/stores.ts';
 import { whenFired } from './base/cancel-signal.ts';
 import { checkNumber } from './base/check-number.ts';
-import { checkOptions, notOptions, warnUnknownFields, wrongValue } from './base/known-options.ts';
+import { notOptions, readOptions, readValue, wrongValue } from './base/known-options.ts';
 import {
   type ClusterStoreOptions,
   type ConnectMembersOptions,
@@ -28,7 +28,6 @@ import {
   openStore,
   type SharedStoreOptions,
   type Store,
-  type StrictStore,
   type WithAnyLogger,
 } from './store.ts';
 
@@ -45,7 +44,7 @@ export { getQueueToken, type RegisterQueueOptions } from './adapters/nestjs/queu
 /** A store for the module to use and to close. */
 export interface GivenStore {
   /** An open store, such as `memoryStore()`. */
-  readonly store: Store | StrictStore;
+  readonly store: Store;
 }
 
 type Embedded = WithAnyLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>;
@@ -130,7 +129,7 @@ export class QuorateModule {
 
   /** Like `forRoot()`, with options from other providers. @throws QuorateError `invalid-config` */
   static forRootAsync(options: QuorateModuleAsyncOptions): QuorateDynamicModule {
-    checkOptions(options, asyncOptionNames, true);
+    options = readOptions(options, asyncOptionNames);
     const hooks = hooksProvider(QuorateHooksModule, -1);
     const module = {
       module: QuorateStoreModule,
@@ -223,12 +222,11 @@ async function storeOf(options: QuorateModuleOptions, cancel: AbortController) {
   const { drainMs, graceMs, onStopped, ...given } = options;
   checkNumber('drainMs', drainMs);
   checkNumber('graceMs', graceMs);
-  checkOptions({ onStopped }, { onStopped: 'function' }, false);
+  readValue('onStopped', onStopped ?? null, 'function');
   if (isGiven(given)) {
-    const store = await given.store;
+    const store = await readOptions(given, { store: true }).store;
     if (typeof store?.close !== 'function')
       throw wrongValue('store', store, 'an open store, such as memoryStore()');
-    warnUnknownFields('forRoot({ store })', given, ['store', 'drainMs', 'graceMs', 'onStopped']);
     return store;
   }
   const logger = given.logger ?? new (nest('common').Logger)('Quorate');
@@ -238,7 +236,7 @@ async function storeOf(options: QuorateModuleOptions, cancel: AbortController) {
 }
 
 function embed(options: Embedded, cancel: AbortController): Promise<Store> {
-  checkOptions({ signal: options.signal }, { signal: 'signal' }, false);
+  readValue('signal', options.signal ?? null, 'signal');
   const unlisten = whenFired([options.signal ?? undefined], (reason) => cancel.abort(reason));
   return openStore({ ...options, signal: cancel.signal }).finally(unlisten);
 }

@@ -4,8 +4,7 @@
  */
 
 import { QuorateError } from './base/errors.ts';
-import type { NamesOf } from './base/known-options.ts';
-import { readOptions } from './base/lenient-options.ts';
+import { type NamesOf, readOptions } from './base/known-options.ts';
 import { addressText, type Endpoint, parseClientUrls, parseUrls } from './etcd/urls.ts';
 import {
   type RestoreReport,
@@ -31,6 +30,7 @@ import { nodePorts } from './platform/node-ports.ts';
 import { processStats } from './platform/process/process-info.ts';
 import { notifyServiceManager } from './platform/process/service-manager.ts';
 import { clientCertificate, peerCertificate } from './platform/tls/automatic-tls.ts';
+import { userNames } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import type { Logger } from './ports/logger.ts';
 import { settled } from './ports/settled.ts';
@@ -44,15 +44,12 @@ export type { Kv } from './kv/api.ts';
 export type { RestoreReport, SnapshotStatus } from './kv/restore-snapshot.ts';
 export {
   type Bytes,
-  compareOf,
-  deleteRequest,
   type KeysOption,
-  putRequest,
-  rangeRequest,
   txnRequest,
 } from './mvcc/make-request.ts';
 export type { HttpExchange, HttpRequest } from './ports/http.ts';
 export type { Logger } from './ports/logger.ts';
+export { compareOf, deleteRequest, putRequest, rangeRequest } from './server/checked-kv.ts';
 export { EtcdFront, type EtcdFrontOptions } from './server/etcd-front.ts';
 export { Listening, type ListeningOptions } from './server/listening.ts';
 export type { Server } from './server/open-server.ts';
@@ -113,9 +110,7 @@ export async function openServer(
   settings: ServerSettings,
   given: WithAnyLogger<OpenServerOptions> = {},
 ): Promise<Server> {
-  const options = readOptions(withAdaptedLogger<OpenServerOptions>(given), serverOptionNames, [
-    'logger',
-  ]);
+  const options = readOptions(withAdaptedLogger<OpenServerOptions>(given), serverOptionNames);
   settings = readSettingsObject(settings, 'server');
   if (isEtcdDirectory(settings.dataDir)) {
     throw new QuorateError(
@@ -169,10 +164,10 @@ async function withCertificates(settings: ServerSettings): Promise<ServerSetting
 }
 
 const restoreOptionNames = {
-  skipHashCheck: true,
+  skipHashCheck: 'boolean',
   bumpRevision: 'number',
-  markCompacted: true,
-  withoutAuth: true,
+  markCompacted: 'boolean',
+  withoutAuth: 'boolean',
 };
 
 /**
@@ -199,7 +194,7 @@ export async function restoreSnapshot(
     readonly withoutAuth?: boolean;
   } = {},
 ): Promise<RestoreReport> {
-  options = readOptions(options, restoreOptionNames, ['bumpRevision']);
+  options = readOptions(options, restoreOptionNames);
   settings = readSettingsObject(settings, 'restore');
   const { skipHashCheck = false, bumpRevision = 0, markCompacted = false } = options;
   const { withoutAuth = false } = options;
@@ -225,11 +220,11 @@ export async function restoreSnapshot(
 }
 
 const saveOptionNames = {
-  url: true,
-  user: 'object',
-  authorityPath: true,
-  certificatePath: true,
-  keyPath: true,
+  url: 'text',
+  user: userNames,
+  authorityPath: 'text',
+  certificatePath: 'text',
+  keyPath: 'text',
 };
 
 /**
@@ -285,7 +280,7 @@ export function readSnapshotStatus(
   file: string,
   options: { readonly skipHashCheck?: boolean } = {},
 ): SnapshotStatus {
-  options = readOptions(options, { skipHashCheck: true });
+  options = readOptions(options, { skipHashCheck: 'boolean' });
   const source = new SnapshotFile(file);
   try {
     const { skipHashCheck = false } = options;

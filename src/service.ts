@@ -7,21 +7,12 @@ import { withAdaptedLogger } from './ports/application-logger.ts';
 import type { Logger } from './ports/logger.ts';
 import { type ServiceOptions, serviceSettings } from './service/options.ts';
 import { Service, type StartService } from './service/service.ts';
-import { type ClusterOptions, openStore, type StrictStore } from './store.ts';
+import { openStore } from './store.ts';
 
 export type { ServiceListener } from './service/front-door.ts';
 export type { ServiceOptions } from './service/options.ts';
 export type { ServiceContext, StartService } from './service/service.ts';
 
-/** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */
-export function runService(
-  options: ServiceOptions & {
-    readonly store:
-      | { readonly strict: true }
-      | { readonly cluster: ClusterOptions; readonly strict?: true };
-  },
-  start: StartService<StrictStore>,
-): Promise<void>;
 /**
  * Listens, answers `/livez` and `/readyz`, opens the store and calls `start`. It resolves once the service
  * is ready. On SIGTERM or SIGINT it gives its vote away, finishes requests and jobs, closes the store and
@@ -42,12 +33,7 @@ export function runService(
  * );
  * ```
  */
-export function runService(options: ServiceOptions, start: StartService): Promise<void>;
-/** Both signatures run the same service. */
-export async function runService(
-  options: ServiceOptions,
-  start: StartService<never>,
-): Promise<void> {
+export async function runService(options: ServiceOptions, start: StartService): Promise<void> {
   const settings = serviceSettings(options);
   if (typeof start !== 'function')
     throw wrongValue('the callback of runService()', start, 'a function');

@@ -3,9 +3,8 @@
  * backends: an embedded member, any etcd v3 cluster, and memory for tests.
  */
 
-import { checkOptions, type NamesOf, notOptions, wrongValue } from './base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { has } from './base/prototypes.ts';
-import { warnOnce } from './base/warnings.ts';
 import type { Client } from './client/client.ts';
 import { hasCluster } from './cluster/has-cluster.ts';
 import {
@@ -27,7 +26,7 @@ import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
 import { hasFollowers } from './platform/process/signal-followers.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
-import { warnAboutServerAccess } from './ports/access-fields.ts';
+import { credentialNames, userNames } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import type { Logger } from './ports/logger.ts';
 import type { Backend } from './store/backends/backend.ts';
@@ -44,6 +43,7 @@ import {
   type ConnectStoreOptions,
   connectMembersOn,
   connectStoreOn,
+  readConnectOptions,
 } from './store/connect.ts';
 import { idHash } from './store/keys/derived-ids.ts';
 import type { Held } from './store/locks/lock.ts';
@@ -54,7 +54,6 @@ import { signalFollowers } from './store/runtime/lazy-signal.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import type { Store } from './store/store.ts';
 import { storeOn } from './store/store-on.ts';
-import type { StrictStore } from './store/strict-store.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { ClusterOptions } from './cluster/options.ts';
@@ -184,7 +183,6 @@ export type {
   StoredSchedule,
 } from './store/stored-schedules/options.ts';
 export type { Schedules } from './store/stored-schedules/schedules.ts';
-export type { StrictMethods, StrictStore } from './store/strict-store.ts';
 export type {
   Message,
   SubscribeOptions,
@@ -204,12 +202,6 @@ idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
-/** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */
-export function openStore(
-  options:
-    | (WithAnyLogger<OpenStoreOptions | SharedStoreOptions> & { readonly strict: true })
-    | (WithAnyLogger<ClusterStoreOptions> & { readonly strict?: true }),
-): Promise<StrictStore>;
 /**
  * Opens an embedded store: this process becomes a cluster member and keeps a replica on its disk.
  * No separate server is needed. A cluster of three tolerates the loss of one member.
@@ -228,26 +220,21 @@ export function openStore(
  * await store.close();
  * ```
  */
-export function openStore(
-  options: WithAnyLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>,
-): Promise<Store>;
-/** Both signatures create the same store. */
 export async function openStore(
   stated: WithAnyLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>,
 ): Promise<Store> {
   // Loaded on demand: programs that only connect do not need the member's code.
-  const { checkMemberOptions } = await import('./member/check-options.ts');
+  const { readMemberOptions } = await import('./member/check-options.ts');
+  const { readCluster } = await import('./cluster/options.ts');
+  const names = { ...openStoreOptionNames, cluster: readCluster };
   const given = withClusterDefaults(
-    withAdaptedLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>(stated),
+    readMemberOptions(withAdaptedLogger<Partial<OpenStoreOptions>>(stated), names),
   );
-  checkMemberOptions(given, openStoreOptionNames, given?.strict === true);
   // Under PM2, wait for the directory lock: `pm2 reload` starts the new process before stopping the
   // old.
   const waits = given.directoryWaitMs === undefined && isUnderPm2();
   // The cast is safe: if `name` is missing and `share` is off, opening the member rejects that.
   const options = (waits ? { ...given, directoryWaitMs: 60_000 } : given) as OpenStoreOptions;
-  const { thread = false } = options;
-  if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
   return openDirectory(options).catch(async (error: unknown) => {
     const { dataDir } = options;
     if (dataDir === undefined) throw error;
@@ -259,25 +246,13 @@ export async function openStore(
 
 async function openDirectory(options: OpenStoreOptions): Promise<Store> {
   const isManaged = hasCluster(options);
-  if (isShared(options)) return openShared({ ...options, share: true }, isManaged);
+  if (options.share) return openShared(options, isManaged);
   const name = isManaged ? instanceName(options.name) : options.name;
   const store = await storeOn(await openEmbedded(options), { ...options, name });
   // End the session of this directory's previous process. A client has no directory of its own.
   if (!isManaged || options.cluster.role !== 'client')
     await store.replacePredecessor(sessionFile(options.dataDir));
   return store;
-}
-
-/** Release 0.3 ignored `share`, so only `strict` rejects a value of another type. */
-function isShared(options: OpenStoreOptions): boolean {
-  const { share, strict, logger } = options;
-  if (!share || share === true) return share === true;
-  if (strict === true) throw wrongValue('share', share, 'true or false');
-  warnOnce(
-    'the option `share` is ignored, because it is neither true nor false',
-    logger ?? undefined,
-  );
-  return hasCluster(options);
 }
 
 /**
@@ -334,10 +309,6 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
   return store;
 }
 
-/** With `strict: true`, option warnings are errors, and `once()` is typed as JSON. */
-export function connectStore(
-  options: WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions> & { readonly strict: true },
-): StrictStore;
 /**
  * Creates a client of a remote store: an etcd v3 cluster (including `quorate serve`), or instances
  * that called {@link openStore}. It connects on the first request and fails over between endpoints.
@@ -356,18 +327,13 @@ export function connectStore(
  * ```
  */
 export function connectStore(
-  options: WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions>,
-): Store;
-/** Both signatures create the same store. */
-export function connectStore(
   given: WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions>,
 ): Store {
-  const options = withAdaptedLogger<ConnectStoreOptions | ConnectMembersOptions>(given);
-  if (typeof options !== 'object' || options === null)
-    throw notOptions(options, { endpoints: true, client: true, name: true });
+  const options = readConnectOptions(
+    withAdaptedLogger<ConnectStoreOptions | ConnectMembersOptions>(given),
+  );
   if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const ports = portsWith(options.logger);
-  warnAboutServerAccess(options);
   const named = { name: hostName(), ...options };
   return has(named, 'client') ? connectMembersOn(ports, named) : connectStoreOn(ports, named);
 }
@@ -378,11 +344,11 @@ function portsWith(logger: Logger = jsonLogger({ level: 'warn' })) {
 }
 
 const operatorOptionNames: NamesOf<OperatedServers & OperatedEmbedded> = {
-  allowInsecure: true,
+  allowInsecure: 'boolean',
   ...storeOptionNames,
   endpoints: 'list',
-  tls: 'object',
-  user: 'object',
+  tls: credentialNames,
+  user: userNames,
   client: 'object',
 };
 
@@ -413,11 +379,10 @@ export interface OperatedEmbedded extends StoreOptions {
 export function connectOperator(
   given: WithAnyLogger<(OperatedServers | OperatedEmbedded) & { readonly logger?: Logger }>,
 ): Operator {
-  const options = withAdaptedLogger<
+  let options = withAdaptedLogger<
     (OperatedServers | OperatedEmbedded) & { readonly logger?: Logger }
-  >(given, { takesAny: true });
-  checkOptions(options, { ...operatorOptionNames, logger: true }, false);
-  warnAboutServerAccess(options);
+  >(given);
+  options = readOptions(options, { ...operatorOptionNames, logger: 'logger' });
   const ports = portsWith(options.logger);
   if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const known = { ...options, instance: hostName() };
@@ -442,10 +407,6 @@ export function runHolding(
   return runCommand({ program, args, env, signal });
 }
 
-/** With `strict: true`, option warnings are errors, and `once()` is typed as JSON. */
-export function memoryStore(
-  options: WithAnyLogger<MemoryStoreOptions> & { readonly strict: true },
-): StrictStore<MemoryStore>;
 /**
  * Creates an in-memory store for tests, with the same semantics, no latency and a virtual clock.
  *
@@ -460,10 +421,8 @@ export function memoryStore(
  * console.log(await other.get('code')); // undefined
  * ```
  */
-export function memoryStore(options?: WithAnyLogger<MemoryStoreOptions>): MemoryStore;
-/** Both signatures create the same store. */
 export function memoryStore(given: WithAnyLogger<MemoryStoreOptions> = {}): MemoryStore {
-  const options = withAdaptedLogger<MemoryStoreOptions>(given, { takesAny: true });
+  const options = withAdaptedLogger<MemoryStoreOptions>(given);
   return MemoryStore.open(options, { nextTurn, afterRealMs }, async () => {
     const { NodeCrypto } = await import('./platform/crypto/node-crypto.ts');
     return new NodeCrypto().createSha256();

@@ -1,7 +1,7 @@
 /** The hit counts of the rate-limit adapters with `local: true`. */
+
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions } from '../base/known-options.ts';
-import { warnOnce } from '../base/warnings.ts';
+import { wrongValue } from '../base/known-options.ts';
 import type { Crypto } from '../ports/crypto.ts';
 import { fittedName } from '../store/backends/key-layout.ts';
 import {
@@ -11,7 +11,6 @@ import {
   tuningNames,
 } from '../store/local/limiter.ts';
 import type { Store } from '../store/store.ts';
-import { checkFlag } from './options.ts';
 
 export interface LocalLimit {
   readonly points: number;
@@ -27,7 +26,12 @@ export function notLocal(feature: string): QuorateError {
 }
 
 /** The options of the adapters that check theirs. */
-export const limitOptionNames = { prefix: true, timeoutMs: true, local: true, ...tuningNames };
+export const limitOptionNames = {
+  prefix: 'text',
+  timeoutMs: 'number',
+  local: 'boolean',
+  ...tuningNames,
+};
 
 /**
  * The limiter's options if an adapter counts in this process, and otherwise undefined.
@@ -36,18 +40,15 @@ export const limitOptionNames = { prefix: true, timeoutMs: true, local: true, ..
  */
 export function localTuningOf(
   options: LimiterTuning & { readonly local?: unknown },
-  store: Store,
 ): LimiterTuning | undefined {
-  checkFlag('local', options.local, store);
   const { slack, waitMs, whenLate, keysMax } = options;
   const tuning = { slack, waitMs, whenLate, keysMax };
   if (options.local !== true) {
     for (const [name, value] of Object.entries(tuning))
       if (value !== undefined)
-        warnOnce(`the option \`${name}\` is ignored without \`local: true\``);
+        throw wrongValue(name, value, 'left out, or come with `local: true`');
     return undefined;
   }
-  checkOptions(tuning, tuningNames, false);
   checkTuning(tuning);
   return tuning;
 }

@@ -1,101 +1,130 @@
-import { expect, it, vi } from 'vitest';
-import { checkOptions, checkOptionsStrictly, type NamesOf } from './known-options.ts';
+import { expect, it } from 'vitest';
+import {
+  kindsOf,
+  listOf,
+  type NamesOf,
+  readOptions,
+  readSelection,
+  unlessFalsy,
+} from './known-options.ts';
 
-const warn = vi.fn();
-const logger = { warn };
-/** The released options of `connectStore`, and one added since. */
-const known = {
-  timeoutMs: true,
-  sessionTtlMs: true,
-  client: true,
-  name: true,
-  logger: true,
-  priority: 'number',
-};
-
-it.each([
-  ['clients', 'client'],
-  ['Client', 'client'],
-  ['timeoutMS', 'timeoutMs'],
-  ['timeout', 'timeoutMs'],
-  ['nmae', 'name'],
-])('rejects %s as a misspelling of %s', (given, meant) => {
-  expect(() => checkOptions({ [given]: 1 }, known, false)).toThrow(
-    `unknown option \`${given}\`: did you mean \`${meant}\`?`,
-  );
-});
-
-it.each([
-  ['known options', { name: 'a', client: {} }],
-  ['options that resemble no known one', { port: 80, historyMs: 5, to: 'x' }],
-  ['a near miss of an option that is also given', { name: 'a', names: ['a', 'b'] }],
-  ['a misspelt option that is undefined', { clients: undefined }],
-])('the check for misspelt options does not throw for %s', (_, given) => {
-  expect(() => checkOptions(given, known, false)).not.toThrow();
-});
-
-it.each([null, undefined, 'a', 5])('rejects %s, which is not an options object', (given) => {
-  expect(() => checkOptions(given, known, false)).toThrow('options must be an object');
-});
-
-it.each([
-  ['tz', 'the options are timeoutMs, '],
-  ['priorty', 'did you mean `priority`?'],
-])(
-  'warns once, instead of throwing, about the unknown option %s, which is not a misspelling of a released option',
-  (name, hint) => {
-    warn.mockClear();
-    for (const value of [1, 2]) checkOptions({ [name]: value, logger }, known, false);
-    expect(warn).toHaveBeenCalledExactlyOnceWith(
-      {},
-      expect.stringContaining(`\`${name}\` is ignored: ${hint}`),
-    );
-  },
-);
-
-it.each([{ match: 'a*' }, { match: undefined }, /a/, new Set(['a'])])(
-  'the strict options check, used by calls that delete data, rejects the options argument %o',
-  (given) => {
-    expect(() => checkOptionsStrictly(given, known)).toThrow(
-      expect.objectContaining({ code: 'invalid-config' }),
-    );
-  },
-);
-
-interface Kinds {
-  readonly limit: number;
+interface Options {
+  readonly timeoutMs: number;
+  readonly name: string;
+  readonly force: boolean;
   readonly run: () => void;
   readonly signal: AbortSignal;
   readonly list: readonly string[];
   readonly facts: object;
   readonly on: 'memory' | 'disk';
-  readonly any: string;
+  readonly tls: { readonly key: string };
+  readonly peers: readonly { readonly name: string }[];
+  readonly any: string | number;
 }
-const kinds: NamesOf<Kinds> = {
-  limit: 'number',
+const known: NamesOf<Options> = {
+  timeoutMs: 'number',
+  name: 'id',
+  force: 'boolean',
   run: 'function',
   signal: 'signal',
   list: 'list',
   facts: 'object',
   on: ['memory', 'disk'],
+  tls: unlessFalsy({ key: 'id' }),
+  peers: listOf({ name: 'text' }),
   any: true,
 };
 
 it.each([
-  ['limit', '5', 'limit is "5": it must be a number'],
-  ['limit', Number.NaN, 'limit is NaN: it must be a number'],
-  ['run', true, 'run is true: it must be a function'],
-  ['signal', new AbortController(), 'signal is an object: it must be an AbortSignal'],
-  ['list', 'a', 'list is "a": it must be a list'],
-  ['facts', 5, 'facts is 5: it must be an object'],
-  ['on', 'dsik', 'on is "dsik": it must be one of memory, disk'],
-])('rejects the option `%s` when it has the wrongly typed value %s', (name, value, message) => {
-  expect(() => checkOptions({ [name]: value }, kinds, false)).toThrow(message);
+  [{ timeoutMS: 1 }, 'unknown option `timeoutMS`: did you mean `timeoutMs`?'],
+  [{ timeout: 1 }, 'unknown option `timeout`: did you mean `timeoutMs`?'],
+  [{ nmae: 'a', name: 'a' }, 'unknown option `nmae`: did you mean `name`?'],
+  [{ colour: null }, 'unknown option `colour`: the options are timeoutMs, name'],
+  [Object.create({ colour: 1 }), 'unknown option `colour`'],
+  [{ tls: { ca: 'a' } }, 'unknown option `tls.ca`: the options are key'],
+  [{ peers: [{ name: 'a' }, { host: 'b' }] }, 'unknown option `peers[1].host`'],
+  [{ peers: [{ name: 1 }] }, 'peers[0].name is 1: it must be text'],
+  [{ timeoutMs: '5s' }, 'timeoutMs is "5s": it must be a number'],
+  [{ timeoutMs: ' ' }, 'timeoutMs is " ": it must be a number'],
+  [{ timeoutMs: Number.NaN }, 'timeoutMs is NaN: it must be a number'],
+  [{ name: 2 ** 53 }, 'it must be text'],
+  [{ force: 'false' }, 'force is "false": it must be true or false'],
+  [{ run: true }, 'run is true: it must be a function'],
+  [{ signal: new AbortController() }, 'type AbortController: it must be an AbortSignal'],
+  [{ list: 'a' }, 'list is "a": it must be a list'],
+  [{ facts: 5 }, 'facts is 5: it must be an object'],
+  [{ on: 'dsik' }, 'on is "dsik": it must be one of memory, disk'],
+  [{ tls: 'hunter2' }, 'tls is a string: it must be an object such as { key }'],
+])('rejects %o', (given, message) => {
+  const error = { code: 'invalid-config', message: expect.stringContaining(message) };
+  expect(() => readOptions(given, known)).toThrow(expect.objectContaining(error));
 });
 
-it('accepts values of the right type, and null for the default', () => {
+it.each([
+  [null],
+  [undefined],
+  ['a'],
+  [5],
+  [[]],
+  [new Date(0)],
+  [new Map()],
+  [AbortSignal.abort()],
+  [Promise.resolve()],
+])('rejects %s in the place of options', (given) =>
+  expect(() => readOptions(given, known)).toThrow('options must be an object'),
+);
+
+it('returns valid options as they are', () => {
   const { signal } = new AbortController();
-  const right = { limit: 5, run: () => {}, signal, list: [], facts: {}, on: 'disk', any: 5 };
-  expect(() => checkOptions(right, kinds, false)).not.toThrow();
-  expect(() => checkOptions({ limit: null, signal: null }, kinds, false)).not.toThrow();
+  const given = {
+    timeoutMs: 5,
+    run() {},
+    signal,
+    list: [],
+    on: 'disk',
+    any: null,
+    colour: undefined,
+  };
+  expect(readOptions(given, known)).toBe(given);
+});
+
+it('converts unambiguous values, in a copy', () => {
+  const given = Object.freeze({
+    timeoutMs: ' 500 ',
+    name: 7n,
+    list: new Set(['a']),
+    tls: { key: 1 },
+  });
+  expect(readOptions(given, known)).toEqual({
+    timeoutMs: 500,
+    name: '7',
+    list: ['a'],
+    tls: { key: '1' },
+  });
+});
+
+it('leaves no property for an absent option, which would replace a default', () => {
+  const given = { timeoutMs: undefined, name: null, tls: false, force: false };
+  expect(readOptions(given, known)).toStrictEqual({ force: false });
+});
+
+it('derives the kinds of settings from their defaults', () => {
+  const settings = kindsOf({ isOn: true, inner: { count: 1 } });
+  expect(readOptions({ inner: { count: '2' } }, settings)).toEqual({ inner: { count: 2 } });
+  expect(() => readOptions({ isOn: 1 }, settings)).toThrow('true or false');
+});
+
+it.each([
+  { prefix: undefined },
+  { prefix: null },
+  { prefx: undefined },
+  Object.create({ prefix: undefined }),
+  /a/,
+])('rejects the selection %o, which would select everything', (given) =>
+  expect(() => readSelection(given, { prefix: true }, known)).toThrow(/prefi?x/),
+);
+
+it('accepts a selection with other options that are undefined', () => {
+  const given = { prefix: 'a', timeoutMs: undefined };
+  expect(readSelection(given, { prefix: true }, known)).toEqual({ prefix: 'a' });
 });

@@ -1,8 +1,6 @@
 /**
- * Runtime validation of options, for callers without a type checker.
- *
- * Check once, at the public entry point, against all of that call's options: checking the same
- * object again with a smaller table warns about valid options. Keep tables in constants.
+ * The one checker of options, for callers without a type checker. Every public call passes its options
+ * through {@link readOptions} before it changes anything, and uses the result. Keep tables in constants.
  */
 
 import type { CancelSignal } from './cancel-signal.ts';
@@ -10,119 +8,191 @@ import { QuorateError } from './errors.ts';
 import { nearest } from './nearest.ts';
 import { has } from './prototypes.ts';
 import { quotable } from './quoting.ts';
-import { releasedNames } from './released-options.ts';
-import { type WarningLogger, warningsMax, warnOnce } from './warnings.ts';
 
 /**
- * A table of all options of an interface. Each maps to its expected kind, or to `true` if any value
- * is allowed or it is validated elsewhere.
+ * A table of all options of an interface. Each maps to its kind, its choices, the table of its own
+ * fields or a {@link Reader}. `true` leaves a value of several possible types to the code that uses it.
  */
 export type NamesOf<Options> = {
-  readonly [Name in keyof Options]-?: true | KindOf<NonNullable<Options[Name]>>;
+  readonly [Name in keyof Options]-?: Reader | KindOf<NonNullable<Options[Name]>>;
 };
+
+/** Returns the value to use. It also gets `null`. @throws QuorateError `invalid-config` */
+export type Reader = (name: string, value: unknown) => unknown;
 
 type KindOf<Value> = [Value] extends [number]
   ? 'number'
-  : [Value] extends [(...given: never[]) => unknown]
-    ? 'function'
-    : [Value] extends [CancelSignal]
-      ? 'signal'
-      : [Value] extends [{ readonly warn: unknown }]
-        ? 'logger'
-        : [Value] extends [readonly unknown[]]
-          ? 'list'
-          : [Value] extends [object]
-            ? 'object'
-            : [Value] extends [string]
-              ? 'text' | readonly Value[]
-              : never;
+  : [Value] extends [boolean]
+    ? 'boolean' | readonly Value[]
+    : [Value] extends [string]
+      ? 'text' | 'id' | readonly Value[]
+      : [Value] extends [(...given: never[]) => unknown]
+        ? 'function'
+        : [Value] extends [CancelSignal]
+          ? 'signal'
+          : [Value] extends [{ readonly warn: unknown }]
+            ? 'logger'
+            : [Value] extends [readonly unknown[]]
+              ? 'list'
+              : true | ([Value] extends [object] ? 'object' | NamesOf<Value> : never);
 
-interface Kind {
-  readonly wanted: string;
-  is(value: unknown): boolean;
+export type OptionTable = Readonly<Record<string, unknown>>;
+type Given = Record<string, unknown>;
+
+const isObject = (value: unknown): value is Given => typeof value === 'object' && value !== null;
+const isFunction = (value: unknown): boolean => typeof value === 'function';
+
+const decimal = /^\s*[-+]?((\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?|Infinity)\s*$/;
+
+/** Environment variables are text, so a number may be given as such. */
+export function readNumber(name: string, value: unknown): number {
+  const number = typeof value === 'string' && decimal.test(value) ? Number(value) : value;
+  // NaN usually comes from arithmetic on undefined.
+  if (typeof number === 'number' && !Number.isNaN(number)) return number;
+  throw wrongValue(name, value, 'a number');
 }
 
-const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
-const isFunction = (value: unknown): boolean => typeof value === 'function';
-// Excludes NaN, which usually comes from arithmetic on undefined.
-const isNumber = (value: unknown): boolean => typeof value === 'number' && !Number.isNaN(value);
+function requiring(wanted: string, is: (value: unknown) => boolean): Reader {
+  return (name, value) => {
+    if (is(value)) return value;
+    throw wrongValue(name, value, wanted);
+  };
+}
 
-const kinds: Readonly<Record<string, Kind>> = {
-  number: { wanted: 'a number', is: isNumber },
-  function: { wanted: 'a function', is: isFunction },
-  signal: { wanted: 'an AbortSignal', is: (value) => isFunction(Object(value).addEventListener) },
-  logger: { wanted: 'a pino-compatible logger', is: (value) => isFunction(Object(value).warn) },
-  list: { wanted: 'a list', is: Array.isArray },
-  object: { wanted: 'an object', is: isObject },
-  text: { wanted: 'text', is: (value) => typeof value === 'string' },
+const requireText = requiring('text', (value) => typeof value === 'string');
+const requireList = requiring('a list', Array.isArray);
+
+const kinds: Readonly<Record<string, Reader>> = {
+  number: readNumber,
+  boolean: requiring('true or false', (value) => typeof value === 'boolean'),
+  text: requireText,
+  id: (name, value) =>
+    Number.isSafeInteger(value) || typeof value === 'bigint'
+      ? String(value)
+      : requireText(name, value),
+  function: requiring('a function', isFunction),
+  signal: requiring('an AbortSignal', (value) => isFunction(Object(value).addEventListener)),
+  logger: requiring('a pino-compatible logger', (value) => isFunction(Object(value).warn)),
+  list: (name, value) => (value instanceof Set ? [...value] : requireList(name, value)),
+  object: requiring('an object', isObject),
 };
 
-/** The options that hold credentials, or take them as text in other libraries. */
-const secretSetting = /(^|\.)(secret|user|password|token|tls|credentials|encryptionKey|client)$/;
+/** The options that hold credentials or an application's data, or take them as text in other libraries. */
+const secretSetting =
+  /(^|\.)(secret|user|password|token|tls|credentials|encryptionKey|client|rpcAuthKey|authToken|keys|tags)(\.|$)/;
 
 /** How many option names to list in the error for an argument that is not an options object. */
 const shownMax = 4;
 
-/** A {@link NamesOf} table, or an object of defaults, in which a number requires a number. */
-export type OptionTable = Readonly<Record<string, unknown>>;
-
-type Given = Readonly<Record<string, unknown>>;
-
 /**
- * Rejects a value of the wrong type and a misspelling of a released option that is not also given
- * (see `released-options.ts`). Warns once about any other unknown option, so adding a name to a
- * table never rejects similar names. Calls that 0.1 released use `readOptions` instead.
- * @param isStrict rejects every unknown option that has a value
- * @throws QuorateError `invalid-config`
+ * Returns the options to use: `given` itself, or a copy with converted values and without absent ones.
+ * An option with a kind is absent if it is `undefined` or `null`.
+ * @param path the name of the option that holds these, if they are nested
+ * @throws QuorateError `invalid-config` for an unknown option or a value of the wrong kind
  */
-export function checkOptions(given: unknown, known: OptionTable, isStrict: boolean): void {
-  if (!isObject(given)) throw notOptions(given, known);
-  const options = given as Given;
-  for (const name of Object.keys(options)) {
-    const value = options[name];
-    if (value === undefined) continue;
-    if (Object.hasOwn(known, name)) {
-      const wanted = mismatch(value, known[name]);
-      if (wanted !== undefined) throw wrongValue(name, value, wanted);
-    } else if (isStrict) throw noSuchOption(name, Object.keys(known));
-    else rejectMisspelling(name, options, known);
+export function readOptions<Options>(given: Options, known: OptionTable, path?: string): Options {
+  if (!isOptions(given)) throw notOptions(given, known, path);
+  let changes: Given | undefined;
+  for (const name in given) {
+    if (!Object.hasOwn(given, name) && !has(given, name)) continue;
+    const value = given[name];
+    const fullName = path === undefined ? name : `${path}.${name}`;
+    if (!Object.hasOwn(known, name)) {
+      if (value === undefined) continue;
+      throw noSuchOption(name, known, fullName);
+    }
+    if (known[name] === true) continue;
+    const read = value === undefined ? value : readValue(fullName, value, known[name]);
+    if (read === value && read !== undefined) continue;
+    changes ??= {};
+    changes[name] = read;
   }
+  return changes === undefined ? given : (changed(given, changes) as Options);
+}
+
+/** @param kind an entry of a table */
+export function readValue(name: string, value: unknown, kind: unknown): unknown {
+  if (typeof kind === 'function') return kind(name, value);
+  if (value === null) return undefined;
+  if (typeof kind === 'string') return kinds[kind]!(name, value);
+  if (!Array.isArray(kind)) return readOptions(value, kind as OptionTable, name);
+  if (kind.includes(value)) return value;
+  throw wrongValue(name, value, `one of ${kind.join(', ')}`);
+}
+
+/** An absent option leaves no property, so that spreading the result cannot erase a default. */
+function changed(given: Given, changes: Given): Given {
+  const copy: Given = Object.create(Object.getPrototypeOf(given));
+  for (const name of Object.keys(given))
+    if (!Object.hasOwn(changes, name)) copy[name] = given[name];
+  for (const name of Object.keys(changes))
+    if (changes[name] !== undefined || has(copy, name)) copy[name] = changes[name];
+  return copy;
+}
+
+/** A list, date, promise or signal in the place of options has no fields to reject, and would be ignored. */
+function isOptions(given: unknown): given is Given {
+  if (!isObject(given)) return false;
+  if (Object.getPrototypeOf(given) === Object.prototype) return true;
+  return ['Object', 'Module'].includes(typeOf(given));
+}
+
+function typeOf(value: object): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
 /**
- * For destructive calls, where an ignored filter would delete too much: rejects every unknown
- * option, even one whose value is `undefined`.
+ * For a call that deletes whatever its options select. A selector that is present but has no value,
+ * as from a missing property, would select everything.
+ * @param common the options that select nothing
  * @throws QuorateError `invalid-config`
  */
-export function checkOptionsStrictly(given: unknown, known: OptionTable): void {
-  if (
-    Array.isArray(given) ||
-    given instanceof RegExp ||
-    given instanceof Set ||
-    given instanceof Map
-  ) {
-    throw notOptions(given, known);
+export function readSelection<Options>(
+  given: Options,
+  selectors: OptionTable,
+  common: OptionTable,
+): Options {
+  const known = { ...selectors, ...common };
+  const options = readOptions(given, known);
+  const fields = given as Given;
+  for (const name of [...Object.keys(fields), ...Object.keys(selectors)]) {
+    if (!Object.hasOwn(known, name)) throw noSuchOption(name, known, name);
+    if (Object.hasOwn(selectors, name) && has(fields, name) && (fields[name] ?? null) === null)
+      throw wrongValue(name, fields[name], 'set, or left out to select everything');
   }
-  checkOptions(given, known, true);
-  const unknown = Object.keys(given as Given).find((name) => !Object.hasOwn(known, name));
-  if (unknown !== undefined) throw noSuchOption(unknown, Object.keys(known));
+  return options;
+}
+
+/** For an option that may be written as `condition && value`. */
+export function unlessFalsy(kind: unknown): Reader {
+  return (name, value) => (value ? readValue(name, value, kind) : undefined);
+}
+
+export function listOf(fields: OptionTable): Reader {
+  return (name, value) =>
+    (readValue(name, value, 'list') as unknown[] | undefined)?.map((item, at) =>
+      readOptions(item, fields, `${name}[${at}]`),
+    );
+}
+
+/** The table of settings that all have a default. */
+export function kindsOf(defaults: object): OptionTable {
+  const kindOf = (value: unknown) =>
+    isOptions(value)
+      ? kindsOf(value)
+      : Array.isArray(value)
+        ? 'list'
+        : typeof value === 'string'
+          ? 'text'
+          : typeof value;
+  return Object.fromEntries(Object.entries(defaults).map(([name, value]) => [name, kindOf(value)]));
 }
 
 /** The error for an argument that is not an options object. */
-export function notOptions(given: unknown, known: OptionTable): QuorateError {
-  const some = Object.keys(known).slice(0, shownMax).join(', ');
-  const text = `options must be an object such as { ${some} }, not ${shown(given)}`;
-  return new QuorateError('invalid-config', text);
-}
-
-/** Describes the expected kind if the value does not match it. `null` selects the default. */
-export function mismatch(value: unknown, kind: unknown): string | undefined {
-  if (kind === true || value === undefined || value === null) return undefined;
-  if (kind === 'number' && isNumber(value)) return undefined;
-  if (Array.isArray(kind)) return kind.includes(value) ? undefined : `one of ${kind.join(', ')}`;
-  const name = typeof kind === 'number' ? 'number' : kind;
-  const rule = typeof name === 'string' ? kinds[name] : undefined;
-  return rule === undefined || rule.is(value) ? undefined : rule.wanted;
+export function notOptions(given: unknown, known: OptionTable, path?: string): QuorateError {
+  const wanted = `an object such as { ${Object.keys(known).slice(0, shownMax).join(', ')} }`;
+  if (path !== undefined) return wrongValue(path, given, wanted);
+  return new QuorateError('invalid-config', `options must be ${wanted}, not ${shown(given)}`);
 }
 
 /**
@@ -152,78 +222,17 @@ function isShownInFull(value: unknown): boolean {
 function shown(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(quotable(value));
   if (Array.isArray(value)) return 'a list';
-  if (isObject(value)) return 'an object';
+  if (isObject(value)) return isOptions(value) ? 'an object' : `an object of type ${typeOf(value)}`;
   return isFunction(value) ? 'a function' : quotable(String(value));
 }
 
-interface UnknownName {
-  readonly warning: string;
-  /** The released option names that the unknown name could be a misspelling of. */
-  readonly resembles: readonly string[];
-}
-
-/**
- * Caches the analysis of unknown names, because edit distances are too slow to compute on every
- * call.
- */
-const unknownNames = new WeakMap<OptionTable, Map<string, UnknownName>>();
-
-function describeUnknown(name: string, known: OptionTable): UnknownName {
-  let cache = unknownNames.get(known);
-  if (cache === undefined) {
-    cache = new Map();
-    unknownNames.set(known, cache);
-  }
-  let found = cache.get(name);
-  if (found === undefined) {
-    found = {
-      warning: `unknown option \`${name}\` is ignored: ${hint(name, Object.keys(known))}`,
-      resembles: releasedNames(known).filter((each) => meantBy(name, [each]) !== undefined),
-    };
-    if (cache.size < warningsMax) cache.set(name, found);
-  }
-  return found;
-}
-
-function hint(name: string, names: readonly string[]): string {
-  const meant = meantBy(name, names);
-  return meant === undefined ? `the options are ${names.join(', ')}` : `did you mean \`${meant}\`?`;
-}
-
-/** Warns once that `options[name]` has no effect. The value is not logged: it may be a secret. */
-export function warnUnknown(name: string, options: Given, known: OptionTable): void {
-  warnOnce(describeUnknown(name, known).warning, loggerOf(options, known));
-}
-
-/** For an object whose fields a release left unchecked: an unknown one only warns, even with `strict`. */
-export function warnUnknownFields(owner: string, given: unknown, names: readonly string[]): void {
-  if (!isObject(given)) return;
-  for (const name of Object.keys(given as Given)) {
-    if (names.includes(name) || (given as Given)[name] === undefined) continue;
-    warnOnce(`unknown field \`${name}\` of ${owner} is ignored: ${hint(name, names)}`);
-  }
-}
-
-/** The `logger` option, if the call has one. */
-export function loggerOf({ logger }: Given, known: OptionTable): WarningLogger | undefined {
-  return has(known, 'logger') && kinds.logger!.is(logger) ? (logger as WarningLogger) : undefined;
-}
-
-function rejectMisspelling(name: string, options: Given, known: OptionTable): void {
-  const absent = describeUnknown(name, known).resembles.filter(
-    (each) => options[each] === undefined,
-  );
-  if (absent.length > 0) throw noSuchOption(name, absent);
-  warnUnknown(name, options, known);
-}
-
-function noSuchOption(name: string, names: readonly string[]): QuorateError {
-  const text = `unknown option \`${quotable(name)}\`: ${hint(name, names)}`;
-  return new QuorateError('invalid-config', text, { details: { setting: name } });
-}
-
-/** Suggests the closest known name, if any. Also matches a missing unit: `ttl` for `ttlMs`. */
-export function meantBy(name: string, known: readonly string[]): string | undefined {
+/** The value is left out: it may be a secret. */
+function noSuchOption(name: string, known: OptionTable, setting: string): QuorateError {
+  const names = Object.keys(known);
+  // A missing unit is the likeliest mistake: `ttl` for `ttlMs`.
   const withUnit = `${name}Ms`.toLowerCase();
-  return known.find((each) => each.toLowerCase() === withUnit) ?? nearest(name, known);
+  const meant = names.find((each) => each.toLowerCase() === withUnit) ?? nearest(name, names);
+  const hint = meant ? `did you mean \`${meant}\`?` : `the options are ${names.join(', ')}`;
+  const text = `unknown option \`${quotable(setting)}\`: ${hint}`;
+  return new QuorateError('invalid-config', text, { details: { setting } });
 }

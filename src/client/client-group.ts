@@ -3,8 +3,7 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
-import { checkBytes } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { checkBytes, readOptions } from '../base/known-options.ts';
 import type { SessionMark } from '../engine/group/envelope.ts';
 import type { Machine, Outcome } from '../engine/group/machine.ts';
 import { decodeOutcome } from '../engine/group/outcome-codec.ts';
@@ -12,11 +11,7 @@ import { callsFor, encodeCommand, encodeQuery } from '../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
 import { decodeOutcome as decodeTypedOutcome } from '../machine/outcome-wire.ts';
-import {
-  type ProposeOptions,
-  proposeOptionNames,
-  strictProposeOptions,
-} from '../member/groups/group.ts';
+import { type ProposeOptions, proposeOptionNames } from '../member/groups/group.ts';
 import { sessionOf } from '../member/groups/session-of.ts';
 import { type QueryOptions, queryOptionNames } from '../member/groups/typed-group.ts';
 import { type RequestOptions, requestOptionNames } from '../member/requests.ts';
@@ -65,7 +60,7 @@ export class ClientGroup {
    */
   propose(command: Uint8Array, options: ClientProposeOptions = {}): Promise<unknown> {
     checkBytes('a command', command);
-    options = readOptions(options, proposeOptionNames, strictProposeOptions);
+    options = readOptions(options, proposeOptionNames);
     const given = sessionOf(options);
     const bytes = command.slice();
     return this.#host.requests.run(options, async (request) => {

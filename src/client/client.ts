@@ -1,8 +1,7 @@
 /** Uses a cluster from a process that is not one of its members. */
 
 import { QuorateError } from '../base/errors.ts';
-import type { NamesOf } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { type NamesOf, readOptions } from '../base/known-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
 import { parseAddress } from '../engine/peers/address.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
@@ -10,6 +9,7 @@ import type { BackupAsked } from '../member/backup/backup-calls.ts';
 import { backupOptionNames } from '../member/backup/backups.ts';
 import { checkLinkSecurity, type LinkTls } from '../member/drivers/link-driver.ts';
 import type { RequestOptions } from '../member/requests.ts';
+import { readLinkTls } from '../ports/access-fields.ts';
 import type { Logger } from '../ports/logger.ts';
 import { ClientBackup } from './client-backup.ts';
 import { ClientGroup, type ClientGroupHost, TypedClientGroup } from './client-group.ts';
@@ -35,11 +35,11 @@ export interface ConnectOptions<Machines extends ClientMachines = ClientMachines
   readonly logger?: Logger;
 }
 
-const connectOptionNames: NamesOf<ConnectOptions> = {
+export const connectOptionNames: NamesOf<ConnectOptions> = {
   endpoints: 'list',
   secret: true,
-  tls: true,
-  machines: true,
+  tls: readLinkTls,
+  machines: 'object',
   requestTimeoutMs: 'number',
   logger: 'logger',
 };
@@ -65,11 +65,10 @@ export class Client implements ClientGroupHost {
     options: ConnectOptions,
     memberNames?: ReadonlyMap<string, string>,
   ) {
-    const { endpoints = [], secret, requestTimeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const { endpoints = [], secret, tls, requestTimeoutMs = DEFAULT_TIMEOUT_MS } = options;
     if (endpoints.length === 0)
       throw new QuorateError('invalid-config', 'at least one endpoint is required');
     for (const endpoint of endpoints) parseAddress(endpoint);
-    const tls = options.tls || undefined;
     checkLinkSecurity({ secret, tls });
     this.#ports = ports;
     this.#connection = new Connection({ ports, endpoints, secret, tls, memberNames });
@@ -96,7 +95,7 @@ export class Client implements ClientGroupHost {
    * @throws QuorateError as `Member.backup`; `timeout`, `closing`, `over-quota`, `wrong-secret`
    */
   async backup(options: BackupAsked & RequestOptions = {}): Promise<ClientBackup> {
-    options = readOptions(options, { ...backupOptionNames, groups: 'list' }, ['groups']);
+    options = readOptions(options, { ...backupOptionNames, groups: 'list' });
     return ClientBackup.begin(this.requests, options);
   }
 
@@ -143,7 +142,6 @@ export function connectOn<Machines extends ClientMachines>(
   ports: ClientPorts,
   options: ConnectOptions<Machines>,
 ): ConnectedClient<Machines> {
-  options = readOptions(options, connectOptionNames);
   const machines = Object.entries(options.machines ?? {});
   for (const [name] of machines) {
     if (!(name in Client.prototype) && name !== 'requests') continue;

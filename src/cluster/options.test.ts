@@ -1,8 +1,7 @@
 import { expect } from 'vitest';
 import { fails } from '../../test/cluster/unit/patterns.ts';
 import { cases, settingsOf, test } from '../../test/cluster/unit/rig.ts';
-import { hasCluster } from './has-cluster.ts';
-import { type ClusterSettings, clusterSettings } from './options.ts';
+import { type ClusterSettings, clusterSettings, readCluster } from './options.ts';
 
 const settings = (more: object) =>
   clusterSettings({ dataDir: '', cluster: { dns: 'web' }, ...more }, ' Box ');
@@ -94,7 +93,7 @@ test('each number has a range', async () => {
         () => settingsOf({ [name]: value }),
         `invalid-config: cluster.${name} is ${value}: it must be ${range}`,
       );
-    await fails(() => settingsOf({ [name]: '100' }), `invalid-config: …${name}…number`);
+    await fails(() => settingsOf({ [name]: '100s' }), `invalid-config: …${name}…number`);
   }
 });
 
@@ -109,11 +108,7 @@ test('encryption keys are also tried without white space', async () => {
     );
 });
 
-test('only an absent `cluster` opts out, and one that is no object is rejected', () => {
-  const withName = (cluster: unknown) => ({ name: 'a', cluster });
-  const optedIn = [{ cluster: {} }, withName({ bucket: undefined }), withName({ url: './bucket' })];
-  const others = [undefined, null, {}, Object.create({ cluster: {} }), withName(undefined)];
-  expect([...optedIn, ...others].filter(hasCluster)).toEqual(optedIn);
+test('rejects a `cluster` that is no object', () => {
   for (const cluster of ['prod', '', 0, null, true, false])
-    expect(() => hasCluster(withName(cluster))).toThrow('must be an object');
+    expect(() => readCluster('cluster', cluster)).toThrow('must be an object');
 });

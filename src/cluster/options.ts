@@ -1,11 +1,11 @@
 /** The `cluster` option, and its validation. */
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import { type NamesOf, type Reader, readOptions, wrongValue } from '../base/known-options.ts';
 import { parseAddress } from '../engine/peers/address.ts';
 import { engineDefaults } from '../engine/settings.ts';
 import type { MemberOptions } from '../member/options.ts';
 import type { Bucket } from '../ports/application-bucket.ts';
-import type { BucketOptions } from '../ports/bucket.ts';
+import { type BucketOptions, readBucket } from '../ports/bucket.ts';
 import { timerDelayMsMax } from '../ports/clock.ts';
 
 /** How identical replicas find each other and share the work. Set `bucket`, `dns` or both. */
@@ -79,7 +79,7 @@ export interface ClusterMemberOptions extends Omit<MemberOptions, 'name'> {
 }
 
 const clusterOptionNames: NamesOf<ClusterOptions> = {
-  bucket: true,
+  bucket: readBucket,
   dns: 'text',
   role: ['auto', 'client'],
   voters: 'number',
@@ -97,6 +97,9 @@ const clusterOptionNames: NamesOf<ClusterOptions> = {
   backupEveryMs: 'number',
   rollbackWindowMs: 'number',
 };
+
+/** Only undefined opts out. A mistake that is ignored would let each replica start a store of its own. */
+export const readCluster: Reader = (name, value) => readOptions(value, clusterOptionNames, name);
 
 /** The validated options, with defaults. */
 export interface ClusterSettings {
@@ -132,8 +135,7 @@ export function clusterSettings(
   options: ClusterMemberOptions & { readonly sessionTtlMs?: number },
   hostName: string,
 ): ClusterSettings {
-  const { cluster } = options;
-  checkOptions(cluster, clusterOptionNames, true);
+  const cluster = readOptions(options.cluster, clusterOptionNames, 'cluster');
   if (!cluster.bucket && !cluster.dns) {
     const text = "`cluster` needs a `bucket` or `dns`, such as { bucket: 's3://my-bucket/shop' }";
     throw new QuorateError('invalid-config', text, { details: { setting: 'cluster' } });

@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { readOptions } from '../base/known-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Random } from '../ports/random.ts';
@@ -181,7 +181,7 @@ export class Agent implements Gossip {
     payload: Uint8Array | string = '',
     options: { coalesce?: boolean } = {},
   ): void {
-    options = readOptions(options, { coalesce: true });
+    options = readOptions(options, { coalesce: 'boolean' });
     const { coalesce = false } = options;
     this.#command({
       type: 'user-event',
@@ -211,7 +211,7 @@ export class Agent implements Gossip {
   }
 
   async forceLeave(name: string, options: { prune?: boolean } = {}): Promise<void> {
-    options = readOptions(options, { prune: true });
+    options = readOptions(options, { prune: 'boolean' });
     if (this.members.get(name) === undefined) {
       throw new QuorateError('gossip-unknown', `unknown member "${name}"`);
     }

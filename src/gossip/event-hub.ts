@@ -2,7 +2,7 @@
  * Dispatches agent events to callbacks and iterators. Replayed events from before a join arrive
  * during startup, when there are no listeners yet, so they are buffered for the first consumer.
  */
-import { readOptions } from '../base/lenient-options.ts';
+import { readOptions } from '../base/known-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { EventsOptions } from './api.ts';
 import { eventsOptionNames } from './call-options.ts';

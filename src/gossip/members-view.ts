@@ -1,5 +1,5 @@
 /** A live view of an agent's members. Every access reads from the core; nothing is cached. */
-import { readOptions } from '../base/lenient-options.ts';
+import { readOptions } from '../base/known-options.ts';
 import type { GossipMachine, Member } from '../swim/api.ts';
 import type { Members } from './api.ts';
 import type { MemberEvent } from './events.ts';

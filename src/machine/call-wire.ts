@@ -43,7 +43,7 @@ export function unknown(what: 'command' | 'query', name: string): QuorateError {
   return new QuorateError('unknown-command', `the machine has no ${what} ${name}`);
 }
 
-type AnyCall = (input?: unknown, options?: unknown) => unknown;
+type AnyCall = (input?: unknown, options?: unknown, list?: unknown) => unknown;
 
 /** Creates one function per name. `__proto__` is treated as an ordinary name. */
 export function callsFor(
@@ -51,6 +51,9 @@ export function callsFor(
   call: (name: string, input: unknown, options: unknown) => unknown,
 ): object {
   const calls: Record<string, AnyCall> = Object.create(null);
-  for (const name of names) calls[name] = (input, options) => call(name, input, options);
+  // `keys.map(query)` passes an index and the array, which are no options.
+  for (const name of names)
+    calls[name] = (input, options, list) =>
+      call(name, input, typeof options === 'number' && Array.isArray(list) ? undefined : options);
   return Object.freeze(calls);
 }

@@ -20,8 +20,8 @@ test.each([
   {
     what: 'another word for commands',
     init: { state, actions: commands },
-    setting: 'commands',
-    says: 'needs `commands`; unknown options: `actions`',
+    setting: 'actions',
+    says: 'unknown option `actions`',
   },
   {
     what: 'invalid commands',
@@ -51,7 +51,7 @@ test.each([
   },
 );
 
-test('allows undefined commands and extra properties', () => {
-  const kept = { state, commands: { ...commands, later: undefined }, owner: 'somebody' };
+test('allows undefined commands', () => {
+  const kept = { state, commands: { ...commands, later: undefined } };
   expect(() => untyped(kept)).not.toThrow();
 });

@@ -1,9 +1,7 @@
 /** Runtime validation of `machine()` arguments, for callers without a type checker. */
 
 import { QuorateError } from '../base/errors.ts';
-import { meantBy } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
-import { warnOnce } from '../base/warnings.ts';
+import { readOptions, wrongValue } from '../base/known-options.ts';
 
 type Table = Readonly<Record<string, unknown>>;
 
@@ -14,52 +12,33 @@ const known = {
   commands: true,
   queries: true,
   inputs: true,
-  version: true,
+  version: 'number',
   from: true,
-  migrate: true,
-  prefill: [true, false],
-  changed: true,
-  changesKeptMax: true,
+  migrate: 'function',
+  prefill: 'boolean',
+  changed: 'list',
+  changesKeptMax: 'number',
   strict: [true, false],
   retired: 'list',
 };
 
 /** @throws QuorateError `invalid-config`, which names what is missing or wrong */
-export function checkInit(init: unknown): void {
-  if (!isTable(init))
+export function readInit<Init>(given: Init): Init {
+  if (!isTable(given))
     throw invalid('state', 'a machine must be an object with `state` and `commands`');
-  readOptions(init, known);
+  const init = readOptions(given, known);
   for (const setting of tables) {
     const value = init[setting];
     if (!value && value !== null && !required.includes(setting)) continue;
-    if (value === undefined) throw missing(setting, init);
+    if (value === undefined) throw invalid(setting, `a machine needs \`${setting}\``);
     if (!isTable(value)) throw invalid(setting, `\`${setting}\` of a machine must be an object`);
   }
-  for (const setting of ['commands', 'queries']) {
-    for (const [name, run] of Object.entries((init[setting] ?? {}) as Table)) {
-      // The types allow undefined handlers, so skip them.
-      if (run === undefined || typeof run === 'function') continue;
-      warnOnce(`${name} in \`${setting}\` is not a function, so calling it will fail`);
-    }
-  }
-  const { migrate } = init;
-  if (migrate !== undefined && migrate !== null && typeof migrate !== 'function') {
-    const text = '`migrate` of a machine must be a function';
-    // `migrate` is never called without a previous version (`from`), so a warning is enough then.
-    if (init.from !== undefined) throw invalid('migrate', text);
-    warnOnce(text);
-  }
-}
-
-/** The error for a missing option. It lists unknown option names, since one may be a typo. */
-function missing(setting: string, init: Table): QuorateError {
-  const names = Object.keys(init).filter((name) => !Object.hasOwn(known, name));
-  const typo = names.find((name) => meantBy(name, [setting]) !== undefined);
-  if (typo !== undefined) {
-    return invalid(typo, `unknown option \`${typo}\`: did you mean \`${setting}\`?`);
-  }
-  const unused = names.length === 0 ? '' : `; unknown options: \`${names.join('`, `')}\``;
-  return invalid(setting, `a machine needs \`${setting}\`${unused}`);
+  // The types allow undefined handlers.
+  for (const setting of ['commands', 'queries'])
+    for (const [name, run] of Object.entries((init[setting] || {}) as Table))
+      if (run !== undefined && typeof run !== 'function')
+        throw wrongValue(`${setting}.${name}`, run, 'a function');
+  return init;
 }
 
 function isTable(value: unknown): value is Table {

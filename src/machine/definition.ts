@@ -6,7 +6,7 @@
  * upgraded member runs the old version until the log activates the new one (see
  * `typed-machine.ts`), so all replicas switch at the same entry.
  */
-import { checkInit, invalid } from './check-init.ts';
+import { invalid, readInit } from './check-init.ts';
 import type { MachineContext } from './context.ts';
 import { Part } from './parts.ts';
 import type {
@@ -116,7 +116,7 @@ export class MachineDefinition<
 
   /** @throws QuorateError `invalid-config` */
   constructor(init: AnyInit<Shape, Commands, Queries, Schemas>) {
-    checkInit(init);
+    init = readInit(init);
     const {
       state,
       inputs = {},

@@ -1,7 +1,6 @@
 /** Declarations of state fields: `map()`, `orderedMap()`, `set()`, `list()` and `cell()`. */
 
-import type { NamesOf } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { type NamesOf, readOptions } from '../base/known-options.ts';
 import { StateCell, StateList, StateMap, StateOrderedMap, StateSet } from './collections.ts';
 import { freezeValue, thawValue } from './frozen-value.ts';
 import type { Key } from './key.ts';

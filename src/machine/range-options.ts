@@ -1,6 +1,6 @@
 /** Checks the options of `range()`, and turns them into bounds. */
 import type { QuorateError } from '../base/errors.ts';
-import { checkOptions } from '../base/known-options.ts';
+import { readOptions } from '../base/known-options.ts';
 import { warnOnce } from '../base/warnings.ts';
 import { invalid } from './check-init.ts';
 import { compareKeys, type Key, keyDepthMax } from './key.ts';
@@ -26,7 +26,8 @@ export function scanRangeOf(options: RangeOptions, table: CollectionTable): Scan
     return range;
   }
   try {
-    checkOptions(options, rangeOptionNames, true);
+    // Commands run again on other copies, so no value is converted.
+    void readOptions(options, rangeOptionNames);
   } catch (error) {
     table.invalidRange(error as QuorateError);
   }

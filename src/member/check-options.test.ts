@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { checkMemberOptions } from './check-options.ts';
+import { readMemberOptions } from './check-options.ts';
 
 const a = { name: 'a', address: '127.0.0.1:7000' };
 const b = { name: 'b', address: '127.0.0.1:7001' };
 
 const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
   'texts for members': [{ peers: ['127.0.0.1:7000'] }, 'such as { name'],
-  'one text for a list': [{ peers: 'a=127.0.0.1:7000' }, 'an array of members'],
+  'one text for a list': [{ peers: 'a=127.0.0.1:7000' }, 'it must be a list'],
   'a member without a name': [{ peers: [a, { address: b.address }] }, 'such as { name'],
   'a member without an address': [{ peers: [a, { name: 'b' }] }, 'got {"name":"b"}'],
   'two of the same name': [{ peers: [a, { ...b, name: 'a' }] }, 'duplicate member name a'],
@@ -21,7 +21,7 @@ const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
     { peers: [a, { ...b, address: '0.0.0.0:7001' }] },
     'the address of b',
   ],
-  'one text to join': [{ join: '127.0.0.1:7000' }, '`join`: expected an array'],
+  'one text to join': [{ join: '127.0.0.1:7000' }, 'it must be a list'],
   'nothing that can be joined': [{ join: [''] }, 'invalid address ""'],
 };
 
@@ -30,7 +30,7 @@ it.each(Object.keys(wrong))(
   (what) => {
     const [options, says] = wrong[what]!;
     const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
-    expect(() => checkMemberOptions({ name: 'a', ...options })).toThrow(
+    expect(() => readMemberOptions({ name: 'a', ...options })).toThrow(
       expect.objectContaining(refusal),
     );
   },
@@ -44,5 +44,5 @@ it.each([
   { join: ['127.0.0.1:7001', ''] },
   { join: [] },
 ])('accepts the valid member options %j', (options) => {
-  expect(() => checkMemberOptions({ name: 'a', ...options })).not.toThrow();
+  expect(() => readMemberOptions({ name: 'a', ...options })).not.toThrow();
 });

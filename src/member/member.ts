@@ -6,8 +6,7 @@
 
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../base/errors.ts';
-import { checkBytes, checkListener } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { checkBytes, checkListener, readOptions } from '../base/known-options.ts';
 import { encodeSystemCommand, type SystemCommand } from '../engine/cluster/system-machine.ts';
 import type { Engine } from '../engine/engine.ts';
 import { deletedError, isMisfit } from '../engine/errors.ts';
@@ -33,7 +32,6 @@ import {
   type RestoreHost,
   restoreGroupOptionNames,
 } from './backup/restored-group.ts';
-import { readGraceMs } from './check-options.ts';
 import { awaitedMembers } from './cluster/awaited-members.ts';
 import { DeadMemberWatch } from './cluster/discovery.ts';
 import { resultOf } from './cluster/leader-calls.ts';
@@ -410,7 +408,7 @@ export class Member implements TypedGroupHost {
   }
 
   #backup(given: Parameters<typeof backupOf>[1], isWhole: boolean): Backup {
-    const options = readOptions(given, { ...backupOptionNames, groups: 'list' }, ['groups']);
+    const options = readOptions(given, { ...backupOptionNames, groups: 'list' });
     return backupOf(this.engine, options, { backups: this.backups, groups: this.#groups }, isWhole);
   }
 
@@ -544,7 +542,7 @@ export class Member implements TypedGroupHost {
    */
   onRaft(listener: (event: RaftEvent) => void, options: RaftEventOptions = {}): () => void {
     checkListener(listener);
-    options = readOptions(options, { messages: true });
+    options = readOptions(options, { messages: 'boolean' });
     this.#checkOpen();
     return this.#events.listen(listener, options);
   }
@@ -628,7 +626,8 @@ export class Member implements TypedGroupHost {
    * @param options.graceMs how long to wait for jobs. Default 5,000.
    */
   close(options: { readonly graceMs?: number } = {}): Promise<void> {
-    this.#handOver ??= this.#close(readGraceMs(options) ?? GRACE_MS);
+    const { graceMs = GRACE_MS } = readOptions(options, { graceMs: 'number' });
+    this.#handOver ??= this.#close(graceMs);
     return this.#handOver;
   }
 

@@ -1,7 +1,9 @@
 /** The options of `openMember()` and related types. */
-import type { NamesOf } from '../base/known-options.ts';
+
+import { listOf, type NamesOf, unlessFalsy } from '../base/known-options.ts';
 import type { LogOptions } from '../engine/log/settings.ts';
 import type { EngineSettings } from '../engine/settings.ts';
+import { readLinkTls } from '../ports/access-fields.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Stream } from '../ports/streams.ts';
 import type { DeadMemberPolicy, Discovery } from './cluster/discovery.ts';
@@ -131,30 +133,30 @@ export interface MemberOptions {
 }
 
 export const memberOptionNames: NamesOf<MemberOptions> = {
-  name: true,
-  dataDir: true,
-  peers: true,
-  join: true,
-  replaceLostDisk: true,
+  name: 'text',
+  dataDir: 'text',
+  peers: listOf({ name: 'text', address: 'text' }),
+  join: unlessFalsy('list'),
+  replaceLostDisk: 'boolean',
   discovery: 'object',
-  deadMembers: 'object',
-  clusterToken: true,
-  listen: true,
+  deadMembers: { afterMs: 'number', decide: 'function' },
+  clusterToken: 'id',
+  listen: 'text',
   listenAlso: 'list',
-  advertise: true,
-  moves: true,
+  advertise: 'text',
+  moves: 'boolean',
   admits: 'function',
-  changesFromOutside: true,
+  changesFromOutside: 'boolean',
   tags: 'object',
   secret: true,
-  tls: true,
-  allowInsecure: true,
+  allowInsecure: 'boolean',
+  tls: readLinkTls,
   service: 'function',
   logger: 'logger',
   requestTimeoutMs: 'number',
   slowRequestMs: 'number',
   signal: 'signal',
-  repair: true,
+  repair: 'boolean',
   tickMs: 'number',
   settings: true,
 };

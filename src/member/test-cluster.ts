@@ -21,7 +21,7 @@ export interface TestClusterOptions {
 
 export const testClusterOptionNames: NamesOf<TestClusterOptions> = {
   members: 'number',
-  options: 'object',
+  options: true,
 };
 
 /** The platform's functions for opening members and creating a temporary directory. */

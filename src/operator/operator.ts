@@ -1,7 +1,6 @@
 /** The operator API: cluster status and membership changes, for servers and embedded members. */
 
-import { warnUnknownFields } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { readOptions } from '../base/known-options.ts';
 import type { Client } from '../client/client.ts';
 import { parseClientUrls } from '../etcd/urls.ts';
 import type { SpaceUsage } from '../kv/space/usage.ts';
@@ -93,12 +92,10 @@ function operator(
       return { ...health, healthy: problems.length === 0, problems, cluster };
     },
     space: () => spaceUsage(backend, { timeoutMs, signal: new AbortController().signal }),
-    add: (address, options) => {
-      warnUnknownFields('the options of add()', options, ['learner']);
-      return operation.add(address, options);
-    },
+    add: async (address, options = { learner: false }) =>
+      operation.add(address, readOptions(options, { learner: 'boolean' })),
     remove: async (member, options = {}) =>
-      operation.remove(member, readOptions(options, { force: true })),
+      operation.remove(member, readOptions(options, { force: 'boolean' })),
     promote: (member) => operation.promote(member),
     finalizeRelease: () => operation.finalizeRelease(),
     async close() {

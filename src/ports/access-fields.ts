@@ -1,32 +1,43 @@
-/** Warns about unknown fields in `tls` and `user`, such as Node's `ca` in the place of `authorities`. */
-import { warnUnknownFields } from '../base/known-options.ts';
+/** The fields of `tls` and `user`. A wrong one, such as Node's `ca` for `authorities`, would weaken a check. */
+import { type NamesOf, type Reader, unlessFalsy } from '../base/known-options.ts';
+import type { Credentials, TlsProtocol } from './streams.ts';
 
-const credentialNames = [
-  'certificate',
-  'key',
-  'authorities',
-  'revocationLists',
-  'allowed',
-  'protocol',
-];
-const fileNames = ['certFile', 'keyFile', 'caFile', 'crlFile'];
+export const tlsProtocolNames: NamesOf<TlsProtocol> = {
+  versionMin: ['1.2', '1.3'],
+  versionMax: ['1.2', '1.3'],
+  cipherSuites: 'list',
+};
 
-/** For the options of a connection to servers. */
-export function warnAboutServerAccess(options: object): void {
-  const { tls, user } = Object(options);
-  warnAboutCredentials('tls', tls);
-  warnUnknownFields('`user`', user, ['name', 'password']);
-}
+/** PEM may also be the bytes of its file. The TLS library checks it. */
+const pem: Reader = (_, value) => value;
 
-/** For the `tls` option of a member or its client. */
-export function warnAboutLinkTls(tls: unknown): void {
-  warnUnknownFields('`tls`', tls, ['credentials', 'dialedName']);
-  warnAboutCredentials('tls.credentials', Object(tls).credentials, fileNames);
-}
+export const credentialNames: NamesOf<Credentials> = {
+  certificate: pem,
+  key: pem,
+  authorities: pem,
+  revocationLists: pem,
+  allowed: { commonNames: 'list', hostNames: 'list' },
+  protocol: tlsProtocolNames,
+};
 
-function warnAboutCredentials(path: string, credentials: unknown, more: string[] = []): void {
-  const { allowed, protocol } = Object(credentials);
-  warnUnknownFields(`\`${path}\``, credentials, [...credentialNames, ...more]);
-  warnUnknownFields(`\`${path}.allowed\``, allowed, ['commonNames', 'hostNames']);
-  warnUnknownFields(`\`${path}.protocol\``, protocol, ['versionMin', 'versionMax', 'cipherSuites']);
-}
+/** The TLS files of a server. */
+export const tlsFileNames = {
+  certificatePath: 'text',
+  keyPath: 'text',
+  authorityPath: 'text',
+  revocationListPath: 'text',
+  clientCertificateRequired: 'boolean',
+  certificateNamesUser: 'boolean',
+  allowed: credentialNames.allowed,
+  protocol: tlsProtocolNames,
+} as const;
+
+export const userNames = { name: 'text', password: 'text' } as const;
+
+const fileNames = { certFile: 'text', keyFile: 'text', caFile: 'text', crlFile: 'text' };
+
+/** The `tls` option of a member or its client. */
+export const readLinkTls = unlessFalsy({
+  credentials: { ...credentialNames, ...fileNames },
+  dialedName: ['host', 'member'],
+});

@@ -1,6 +1,5 @@
 /** Adapts the loggers that applications have to the pino-style port. */
 import { stringifyJson } from '../base/json.ts';
-import { warnOnce } from '../base/warnings.ts';
 import { cleaningLoggers, type LineLevel, levelledLogger } from './levelled-logger.ts';
 import { loggable } from './log-fields.ts';
 import type { LogFacts, Logger } from './logger.ts';
@@ -17,22 +16,11 @@ export type WithAnyLogger<Options> = {
 
 type Methods = Partial<Record<string, (...args: unknown[]) => unknown>>;
 
-/**
- * Returns the options with a pino-style `logger`. A value that is no logger is left to their check.
- * @param takesAny for calls that a release left without that check: the missing methods drop their lines
- */
-export function withAdaptedLogger<Options>(
-  options: WithAnyLogger<Options>,
-  { takesAny = false } = {},
-): Options {
+/** Returns the options with a pino-style `logger`. A value that is no logger is left to their check. */
+export function withAdaptedLogger<Options>(options: WithAnyLogger<Options>): Options {
   const given = Object(options).logger;
-  const isLogger = typeof given?.warn === 'function';
-  if (takesAny && given && !isLogger)
-    warnOnce(
-      "`logger` has no method warn(), so lines are lost: pass pino, winston, Nest's Logger or console",
-    );
-  if (!isLogger && !takesAny && given !== null) return options as Options;
-  const logger = given === undefined || given === null ? undefined : adapted(Object(given));
+  if (typeof given?.warn !== 'function') return options as Options;
+  const logger = adapted(given);
   if (logger === given) return options as Options;
   return Object.setPrototypeOf({ ...options, logger }, Object.getPrototypeOf(options));
 }

@@ -1,5 +1,8 @@
 /** Object storage with conditional writes: a cloud bucket or a shared directory. */
+
 import type { CancelSignal } from '../base/cancel-signal.ts';
+import { type NamesOf, type Reader, readOptions } from '../base/known-options.ts';
+import { has } from '../base/prototypes.ts';
 
 /** An object's content and version. */
 export interface BucketObject {
@@ -49,6 +52,22 @@ export interface Bucket<Signal = CancelSignal> {
 }
 
 export const bucketMethods = ['get', 'put', 'swap', 'list', 'delete'] as const;
+
+const bucketOptionNames: NamesOf<BucketOptions> = {
+  url: 'text',
+  endpoint: 'text',
+  region: 'text',
+  forcePathStyle: 'boolean',
+  // An SDK's credentials have more fields.
+  credentials: true,
+  client: 'object',
+};
+
+/** Reads the settings of a store. A URL, a path and a `Bucket` are checked when they are opened. */
+export const readBucket: Reader = (name, value) =>
+  typeof value !== 'object' || !value || bucketMethods.some((each) => has(value, each))
+    ? value
+    : readOptions(value, bucketOptionNames, name);
 
 /** An access key of an S3-compatible store. */
 export interface BucketCredentials {

@@ -1,5 +1,7 @@
 /** Settings of a Raft instance, each with its range, its default and the reason for it. */
+
 import { QuorateError } from '../base/errors.ts';
+import { type NamesOf, readOptions } from '../base/known-options.ts';
 import type { Random } from '../ports/random.ts';
 import type { MemberId } from './entry.ts';
 import type { LogStorage } from './storage.ts';
@@ -96,8 +98,38 @@ export type Settings = Required<Omit<RaftOptions, 'applied' | 'lease' | 'suspect
 
 const MIB = 2 ** 20;
 
+const optionNames: NamesOf<RaftOptions> = {
+  id: 'number',
+  electionTicks: 'number',
+  heartbeatTicks: 'number',
+  applied: 'number',
+  messageBytesMax: 'number',
+  applyingBytesMax: 'number',
+  uncommittedBytesMax: 'number',
+  entryBytesMax: 'number',
+  inflightMessagesMax: 'number',
+  inflightBytesMax: 'number',
+  pendingReadsMax: 'number',
+  priority: 'number',
+  quiesceAfterTicks: 'number',
+  preVote: 'boolean',
+  checkQuorum: 'boolean',
+  asyncStorageWrites: 'boolean',
+  readerConfirms: 'boolean',
+  repeatsProbesEmpty: 'boolean',
+  disableProposalForwarding: 'boolean',
+  disableChangeValidation: 'boolean',
+  stepDownOnRemoval: 'boolean',
+  storage: 'object',
+  random: 'object',
+  reads: ['quorum', 'lease'],
+  lease: { tickMs: 'number', driftRatioMax: 'number' },
+  suspect: ['log', 'log-and-votes'],
+};
+
 /** @throws QuorateError `invalid-config` naming the setting. */
 export function settingsFrom(options: RaftOptions): Settings {
+  options = readOptions(options, optionNames);
   const settings: Settings = {
     electionTicks: 10,
     heartbeatTicks: 1,

@@ -3,6 +3,7 @@
  * of the listener, so it can sit behind several listeners or inside an application's server.
  */
 
+import { type NamesOf, readOptions } from '../base/known-options.ts';
 import { statusOfError } from '../etcd/errors.ts';
 import { type EndedCall, GrpcServer, isGrpc } from '../grpc/server.ts';
 import { statusOf } from '../grpc/status.ts';
@@ -46,6 +47,20 @@ export interface EtcdFrontOptions extends FrontRules {
   readonly surroundings?: MetricSources;
 }
 
+const optionNames: NamesOf<EtcdFrontOptions> = {
+  hostNames: 'list',
+  origins: 'list',
+  kv: 'object',
+  clock: 'object',
+  compression: 'object',
+  ui: 'object',
+  surroundings: 'object',
+  requestBytesMax: 'number',
+  ended: 'function',
+  gateway: 'boolean',
+  certificateNamesUser: 'boolean',
+};
+
 /** Serves web pages alongside the API. */
 export interface FrontPage {
   /** Handles the request if its path matches. Returns false otherwise. */
@@ -70,6 +85,7 @@ export class EtcdFront {
   readonly #messageBytesMax: number;
 
   constructor(options: EtcdFrontOptions) {
+    options = readOptions(options, optionNames);
     const { kv, clock, compression, requestBytesMax = requestBytesMaxDefault } = options;
     const { certificateNamesUser = true } = options;
     this.#options = options;

@@ -1,5 +1,6 @@
 /** A server's client listeners: one per address, all with the same handler. */
 
+import { readOptions } from '../base/known-options.ts';
 import type { Endpoint } from '../etcd/urls.ts';
 import { addressText } from '../etcd/urls.ts';
 import {
@@ -7,6 +8,7 @@ import {
   type TlsReader,
   watchCredentials,
 } from '../member/tls/read-credentials.ts';
+import { tlsFileNames } from '../ports/access-fields.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Http, HttpExchange, HttpLimits, HttpListener } from '../ports/http.ts';
 import { settled } from '../ports/settled.ts';
@@ -49,7 +51,12 @@ export class Listening {
 
   /** Opens all listeners or none. Throws the errors of {@link Http.listen}. */
   static async open(host: ListeningHost, options: ListeningOptions): Promise<Listening> {
-    const { endpoints, tls, limits, handle } = options;
+    const { endpoints, tls, limits, handle } = readOptions(options, {
+      endpoints: 'list',
+      tls: tlsFileNames,
+      limits: 'object',
+      handle: 'function',
+    });
     const credentials = tls === undefined ? undefined : await readCredentials(host, tls);
     const open: { listener: HttpListener; secure: boolean }[] = [];
     try {

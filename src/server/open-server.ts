@@ -5,6 +5,7 @@
  * Tools that start etcd wait for the log lines `published`, `enabled capabilities for version` and
  * `ready to serve client requests`.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { clusterVersion, etcdVersion } from '../base/etcd-version.ts';
 import { Timeline } from '../console/timeline.ts';
@@ -27,6 +28,7 @@ import type { ProcessStats } from '../ports/process-stats.ts';
 import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import { absentKv } from './absent-kv.ts';
+import { checkedKv } from './checked-kv.ts';
 import { EtcdFront } from './etcd-front.ts';
 import { alertMetrics } from './http/alert-metrics.ts';
 import { DiskTimes, PeerLinks } from './http/metric-sources.ts';
@@ -90,7 +92,7 @@ export class Server {
     readonly stopWatching: () => void;
   }) {
     this.member = init.member;
-    this.kv = init.kv;
+    this.kv = checkedKv(init.kv);
     this.front = init.front;
     this.#reception = init.reception;
     this.#stopWatching = init.stopWatching;

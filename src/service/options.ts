@@ -2,7 +2,7 @@
 
 import { checkInteger, checkNumber } from '../base/check-number.ts';
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import { type NamesOf, readOptions, readValue, wrongValue } from '../base/known-options.ts';
 import type { ListenAddress } from '../platform/http/service-server.ts';
 import type { WithAnyLogger } from '../ports/application-logger.ts';
 import type {
@@ -55,13 +55,13 @@ const mistypedPort = /^\d[^/\\]*$|:\d+$/;
 
 /** @throws QuorateError `invalid-config` */
 export function serviceSettings(options: ServiceOptions): ServiceSettings {
-  checkOptions(options, optionNames, true);
+  options = readOptions(options, optionNames);
   const { store, shutdownDelayMs, drainMs, graceMs } = options;
   if (!store) throw wrongValue('store', store, 'the options of openStore()');
   checkNumber('shutdownDelayMs', shutdownDelayMs, { max: Number.MAX_SAFE_INTEGER });
   checkNumber('drainMs', drainMs);
   checkNumber('graceMs', graceMs);
-  checkOptions({ signal: store.signal }, { signal: 'signal' }, false);
+  readValue('signal', store.signal ?? null, 'signal');
   const { bucket, recover, role, leaveTimeoutMs } = store.cluster ?? {};
   checkNumber('cluster.leaveTimeoutMs', leaveTimeoutMs);
   if (bucket && !recover && role !== 'client') {

@@ -3,7 +3,9 @@
  * and a clogged link delays them. Streams retransmit, so they wait in both cases until they time
  * out.
  */
+
 import { assert } from '../base/assert.ts';
+import { kindsOf, readOptions } from '../base/known-options.ts';
 import type { Random } from '../ports/random.ts';
 import type { RangeMs } from './disk-faults.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -36,6 +38,8 @@ export const healthyLink: LinkFaults = {
   flipChance: 0,
   resetChance: 0,
 };
+
+export const linkFaultNames = kindsOf(healthyLink);
 
 /** The initial and maximum retransmission delay. */
 export const retransmitMs: RangeMs = [200, 3_000];
@@ -104,11 +108,12 @@ export class SimNetwork {
 
   /** Changes the faults of all links. Overrides from {@link setLink} still apply. */
   setFaults(faults: Partial<LinkFaults>): void {
-    this.#faults = { ...this.#faults, ...faults };
+    this.#faults = { ...this.#faults, ...readOptions(faults, linkFaultNames) };
   }
 
   /** Overrides the faults of a one-way link; `null` removes the override. */
   setLink(from: string, to: string, faults: Partial<LinkFaults> | null): void {
+    faults &&= readOptions(faults, linkFaultNames);
     this.#change(from, to, (link) => {
       link.faults = faults;
     });
@@ -120,6 +125,7 @@ export class SimNetwork {
     groupB: readonly string[],
     options: { readonly oneWay?: boolean } = {},
   ): void {
+    options = readOptions(options, { oneWay: 'boolean' });
     for (const a of groupA) {
       for (const b of groupB) {
         if (a === b) continue;

@@ -2,7 +2,9 @@
  * A simulated machine. It has a volume, clocks and an address, which outlive its processes, and
  * runs at most one process at a time.
  */
+
 import { assert } from '../base/assert.ts';
+import { type NamesOf, readOptions } from '../base/known-options.ts';
 import { type Logger, silentLogger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { DiskFaults } from './disk-faults.ts';
@@ -49,6 +51,8 @@ export interface CrashOptions {
    */
   readonly power?: 'lost' | 'kept';
 }
+
+const crashOptionNames: NamesOf<CrashOptions> = { power: ['lost', 'kept'] };
 
 /** A simulated machine; at most one process runs on it at a time. */
 export class SimNode implements PacketHost, StreamEndpoint {
@@ -124,9 +128,9 @@ export class SimNode implements PacketHost, StreamEndpoint {
 
   /** Kills the process immediately. */
   crash(options: CrashOptions = {}): void {
+    const { power = 'lost' } = readOptions(options, crashOptionNames);
     const process = this.#process;
     if (process === null) return;
-    const power = options.power ?? 'lost';
     this.#scheduler.note(power === 'lost' ? 1 : 2, () => `${this.name} crashes, power ${power}`);
     process.kill();
     for (const stream of [...this.streams]) {
@@ -148,6 +152,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
    * where 1 is the next call. Further calls in the same callback have no effect.
    */
   crashAtCall(count: number, options: CrashOptions = {}): void {
+    options = readOptions(options, crashOptionNames);
     assert(this.#process !== null, () => `${this.name} is not running`);
     this.#process.crashAtCall(count, () => this.crash(options));
   }

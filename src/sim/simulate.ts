@@ -4,8 +4,7 @@
  * reports the command.
  */
 
-import { type NamesOf, wrongValue } from '../base/known-options.ts';
-import { readOptions } from '../base/lenient-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../base/known-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
 import type { InputOf, OutputOf } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
@@ -78,7 +77,7 @@ export function readSimulationOptions<
     readonly workload?: unknown;
   },
 >(options: Options): Options {
-  options = readOptions(options, simulateOptionNames, ['workload', 'check', 'members', 'seeds']);
+  options = readOptions(options, simulateOptionNames);
   const { workload, members = 1, faults = [] } = options;
   if (typeof workload !== 'function') throw wrongValue('workload', workload, 'a function');
   if (members < 1) throw wrongValue('members', members, '1 or more');

@@ -18,8 +18,11 @@
  * world.runUntil(() => rang, { limitMs: 10_000 });
  * ```
  */
+
+import { kindsOf, type NamesOf, readOptions, readValue } from '../base/known-options.ts';
 import type { SeededRandom } from '../base/seeded-random.ts';
-import { type LinkFaults, SimNetwork } from './network.ts';
+import { healthyDisk } from './disk-faults.ts';
+import { type LinkFaults, linkFaultNames, SimNetwork } from './network.ts';
 import { type EventListener, Scheduler } from './scheduler.ts';
 import { type NodeOptions, SimNode } from './sim-node.ts';
 import { trapNondeterminism } from './trap.ts';
@@ -48,6 +51,24 @@ export interface Limits {
   /** The run fails after this many virtual milliseconds. */
   readonly limitMs: number;
 }
+
+const nodeOptionNames: NamesOf<NodeOptions> = {
+  profile: ['posix', 'windows'],
+  faults: (name, faults) => readValue(name, faults, kindsOf(healthyDisk)),
+  capacityBytes: 'number',
+  turnMsMax: 'number',
+  diskSlowness: 'number',
+  logger: 'logger',
+  onProcess: 'function',
+};
+const worldOptionNames = {
+  seed: 'number',
+  network: linkFaultNames,
+  networkSlowness: 'number',
+  nodes: nodeOptionNames,
+  onEvent: 'function',
+  trap: 'boolean',
+};
 
 /** When events are batched, the most virtual time that passes before promise callbacks are run. */
 const drainIntervalMs = 0.2;
@@ -97,6 +118,7 @@ export class World {
   #drainRequested = false;
 
   constructor(options: WorldOptions) {
+    options = readOptions(options, worldOptionNames);
     this.seed = options.seed;
     this.#scheduler = new Scheduler(options.seed, options.onEvent);
     this.network = new SimNetwork(this.#scheduler, options.network, options.networkSlowness);
@@ -127,6 +149,7 @@ export class World {
 
   /** Returns the node with this name. The first call creates it and starts its first process. */
   node(name: string, options: NodeOptions = {}): SimNode {
+    options = readOptions(options, nodeOptionNames);
     return this.#nodes.getOrInsertComputed(
       name,
       () => new SimNode(name, this.#scheduler, this.network, { ...this.#nodeOptions, ...options }),
@@ -163,7 +186,7 @@ export class World {
    * {@link settleUntil}.
    */
   runUntil(condition: () => boolean, limits: Limits): void {
-    const endMs = this.nowMs + limits.limitMs;
+    const endMs = this.nowMs + readOptions(limits, { limitMs: 'number' }).limitMs;
     this.#trapped(() => {
       while (!condition()) this.#advance(condition, endMs);
     });
@@ -177,7 +200,10 @@ export class World {
     condition: () => boolean,
     limits: Limits & { readonly eventsPerSettling?: number },
   ): Promise<void> {
-    const { limitMs, eventsPerSettling = 1 } = limits;
+    const { limitMs, eventsPerSettling = 1 } = readOptions(limits, {
+      limitMs: 'number',
+      eventsPerSettling: 'number',
+    });
     const endMs = this.nowMs + limitMs;
     const release = this.#trap ? trapNondeterminism() : () => {};
     try {

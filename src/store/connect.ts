@@ -1,8 +1,11 @@
 /** Connects to a remote store, hosted by an etcd cluster or by other instances of the service. */
+
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions, type NamesOf } from '../base/known-options.ts';
+import { type NamesOf, readOptions } from '../base/known-options.ts';
+import { has } from '../base/prototypes.ts';
 import type { Client } from '../client/client.ts';
 import { type Endpoint, isLoopback, parseClientUrls } from '../etcd/urls.ts';
+import { credentialNames, userNames } from '../ports/access-fields.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
@@ -55,10 +58,10 @@ export interface ConnectMembersOptions extends StoreOptions {
 const connectOptionNames: NamesOf<ConnectStoreOptions> = {
   ...storeOptionNames,
   endpoints: true,
-  name: true,
-  tls: 'object',
-  user: 'object',
-  allowInsecure: true,
+  name: 'text',
+  tls: credentialNames,
+  user: userNames,
+  allowInsecure: 'boolean',
   logger: 'logger',
 };
 
@@ -67,7 +70,6 @@ export function connectStoreOn(
   ports: EtcdPorts & { readonly random: Random; readonly logger: Logger },
   options: ConnectStoreOptions & { readonly name: string },
 ): Store {
-  checkOptions(options, connectOptionNames, options?.strict === true);
   const { endpoints: urls, tls: credentials = {}, user, name } = options;
   const endpoints = parseClientUrls(urlsOf(urls), 'endpoints');
   if (endpoints.length === 0) {
@@ -90,16 +92,23 @@ export function connectStoreOn(
 const connectMembersOptionNames: NamesOf<ConnectMembersOptions> = {
   ...storeOptionNames,
   client: 'object',
-  name: true,
+  name: 'text',
   logger: 'logger',
 };
+
+/** `client` decides which kind of connection the options describe. @throws QuorateError `invalid-config` */
+export function readConnectOptions(
+  given: ConnectStoreOptions | ConnectMembersOptions,
+): ConnectStoreOptions | ConnectMembersOptions {
+  const options = readOptions(given, { ...connectOptionNames, ...connectMembersOptionNames });
+  return has(options, 'client') ? readOptions(options, connectMembersOptionNames) : options;
+}
 
 /** @throws QuorateError as documented for `connectStore` */
 export function connectMembersOn(
   ports: { readonly clock: Clock; readonly random: Random; readonly logger: Logger },
   options: ConnectMembersOptions & { readonly name: string },
 ): Store {
-  checkOptions(options, connectMembersOptionNames, options?.strict === true);
   const { client, name } = options;
   return new Store(new RemoteBackend({ ...ports, client }), { ...options, instance: name });
 }

@@ -1,11 +1,6 @@
 /** An in-memory store with a virtual clock, for tests. */
 
-import {
-  checkOptions,
-  type NamesOf,
-  warnUnknownFields,
-  wrongValue,
-} from '../base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../base/known-options.ts';
 import type { Sha256 } from '../ports/crypto.ts';
 import type { Logger } from '../ports/logger.ts';
 import { ManualClock, type RealTime } from './backends/manual-clock.ts';
@@ -13,7 +8,7 @@ import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
 import { type StoreOptions, storeOptionNames } from './backends/store-options.ts';
 import { handlerContext } from './runtime/handler-context.ts';
-import { drainMsOf } from './runtime/shutdown.ts';
+import { readCloseOptions } from './runtime/shutdown.ts';
 import { Store } from './store.ts';
 
 /** Options of `memoryStore()`. */
@@ -33,7 +28,7 @@ interface Shared {
 const memoryOptionNames: NamesOf<MemoryStoreOptions> = {
   ...storeOptionNames,
   startAt: true,
-  logger: true,
+  logger: 'logger',
 };
 
 /** An in-memory store with a virtual clock, for tests. */
@@ -62,7 +57,7 @@ export class MemoryStore extends Store {
     }: { nextTurn(callback: () => void): void; afterRealMs: RealTime['after'] },
     createSha256: Shared['createSha256'],
   ): MemoryStore {
-    checkOptions(given, memoryOptionNames, given?.strict === true);
+    given = readOptions(given, memoryOptionNames);
     const { startAt = new Date(), ...options } = given;
     if (typeof startAt.getTime !== 'function') throw wrongValue('startAt', startAt, 'a Date');
     const realTime = { after: afterRealMs, current: () => handlerContext.current.call?.step };
@@ -116,8 +111,7 @@ export class MemoryStore extends Store {
    * first waits for running work, or for `advance()` to pass that time.
    */
   override async close(options: Parameters<Store['close']>[0] = {}): Promise<void> {
-    warnUnknownFields('the options of close()', options, ['drainMs', 'graceMs']);
-    const drainMs = drainMsOf(this.core, options ?? {}) ?? 0;
+    const { drainMs = 0 } = readCloseOptions(options);
     if (drainMs > 0) await this.core.tasks.drain(drainMs);
     void this.core.tasks.shortenDrain(0);
     const closing = super.close({ graceMs: 1 });

@@ -7,7 +7,7 @@
 import type { Registry } from 'prom-client';
 import { checkNumber, durationMsMax } from '../base/check-number.ts';
 import type { QuorateError } from '../base/errors.ts';
-import { checkOptions, wrongValue } from '../base/known-options.ts';
+import { readOptions, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
 import type { MachineDefinition } from '../machine/definition.ts';
 import type { CommandTable, StateShape } from '../machine/shape.ts';
@@ -26,6 +26,7 @@ import {
 } from './counters/limit.ts';
 import type { QueueOptions } from './items/options.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
+import type { Jsonified } from './keys/jsonified.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
 import { Cache, type CacheOptions } from './local/cache.ts';
@@ -50,9 +51,9 @@ import { type CallOptions, callOptionNames, type WriteOptions } from './runtime/
 import { replacePredecessor } from './runtime/predecessor.ts';
 import {
   closeRemoved,
-  drainMsOf,
   graceMsDefault,
   memberStoppedWhileClosing,
+  readCloseOptions,
   shutDown,
 } from './runtime/shutdown.ts';
 import {
@@ -90,9 +91,9 @@ export class Store extends Keyspace<string> {
     const { timeoutMs = timeoutMsDefault, sessionTtlMs = sessionTtlMsDefault, instance } = options;
     checkNumber('timeoutMs', timeoutMs);
     checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });
-    const { pendingBytesMax, strict } = options;
+    const { pendingBytesMax } = options;
     checkNumber('pendingBytesMax', pendingBytesMax, { min: 1 });
-    const given = { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict };
+    const given = { instance, timeoutMs, sessionTtlMs, pendingBytesMax };
     const core = new Core(backend, { ...given, leavesCluster: hasCluster(options) });
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
@@ -224,8 +225,8 @@ export class Store extends Keyspace<string> {
     name: string,
     work: (run: Run) => Result | Promise<Result>,
     options: OnceOptions = {},
-  ): Promise<Result> {
-    return once(this.#core, name, work, options);
+  ): Promise<Jsonified<Result>> {
+    return once(this.#core, name, work, options) as Promise<Jsonified<Result>>;
   }
 
   /**
@@ -481,7 +482,7 @@ export class Store extends Keyspace<string> {
 
   /** All queues that have items or stored options, with their counts. */
   async queues(options: CallOptions = {}): Promise<readonly QueueInfo[]> {
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     return allQueues(this.#core, options);
   }
 
@@ -517,7 +518,7 @@ export class Store extends Keyspace<string> {
    */
   async finalize(options: CallOptions = {}): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     await this.#core.executor.cluster.finalize(options);
   }
 
@@ -597,14 +598,14 @@ export class Store extends Keyspace<string> {
 
   /** Lists the cluster's members, including which are reachable and which is the leader. */
   async members(options: CallOptions = {}): Promise<readonly StoreMember[]> {
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     const { client } = this.#core;
     return client.retry(options, (limits) => client.backend.members(limits));
   }
 
   /**
-   * Checks whether this instance can read and write now, for a readiness probe. It never rejects, and
-   * resolves within `timeoutMs`, which defaults to 900 here.
+   * Checks whether this instance can read and write now, for a readiness probe. It rejects only for an
+   * invalid option, and resolves within `timeoutMs`, which defaults to 900 here.
    */
   health(options: CallOptions = {}): Promise<StoreHealth> {
     return healthOf(this.#core, options);
@@ -628,7 +629,7 @@ export class Store extends Keyspace<string> {
    * ```
    */
   backup(options: CallOptions = {}): AsyncIterable<Uint8Array> {
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     return { [Symbol.asyncIterator]: () => backupOf(this.#core, options) };
   }
 
@@ -656,8 +657,8 @@ export class Store extends Keyspace<string> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     if (first instanceof Promise)
       throw wrongValue('the argument of flush()', first, 'a function or options, not a promise');
-    const [write, options] = typeof first === 'function' ? [first, second] : [undefined, first];
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    const [write, given] = typeof first === 'function' ? [first, second] : [undefined, first];
+    const options = readOptions(given, callOptionNames);
     this.#flushes ??= new Flushes(this.#core.client);
     return write ? this.#flushes.flushAfter(write, options) : this.#flushes.flush(options);
   }
@@ -692,12 +693,11 @@ export class Store extends Keyspace<string> {
    * @param options.graceMs how long to wait for handlers after their signal. Default 5,000.
    */
   close(options: { readonly drainMs?: number; readonly graceMs?: number } = {}): Promise<void> {
-    checkOptions(options, { drainMs: true, graceMs: 'number' }, this.#core.isStrict);
-    const drainMs = drainMsOf(this.#core, options);
+    const { drainMs, graceMs = graceMsDefault } = readCloseOptions(options);
     if (drainMs !== undefined) void this.#core.tasks.shortenDrain(drainMs);
     this.#closing ??= shutDown(this.#core, {
       drainMs: drainMs ?? 0,
-      graceMs: options.graceMs ?? graceMsDefault,
+      graceMs,
     }).then(() => {});
     return this.#closing;
   }

@@ -39,6 +39,12 @@ export class TypeGraph {
     this.#api.close();
   }
 
+  /** Whether the reference leaves out this method. @param {Type} type */
+  isHidden(type) {
+    const tags = type.getSymbol()?.getJsDocTags(this.#checker) ?? [];
+    return tags.some(({ name }) => name === 'internal' || name === 'hidden');
+  }
+
   /** The edges of all these types together. @param {Type[]} types @returns {Edges} */
   edges(types) {
     /** @type {Edges} */

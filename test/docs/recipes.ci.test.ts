@@ -270,7 +270,7 @@ it.each([
   ['1771404540', 86_400_000],
   ['soon', 60_000],
 ])('a Retry-After of %s waits %i ms', async (header, delayMs) => {
-  const store = library.memoryStore({ strict: true });
+  const store = library.memoryStore();
   const start = await load<Workflow<string>>(codeOf('retry-after'));
   const headers = new Map([['retry-after', header]]);
   const contacts = start(store, async () => ({ status: 429, headers }));

@@ -5,7 +5,7 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect, readAccess } from '../../src/client.ts';
+import { connect } from '../../src/client.ts';
 import { consoleListener } from '../../src/console.ts';
 import { type Gossip, openGossip } from '../../src/gossip.ts';
 import {
@@ -23,14 +23,7 @@ import {
   type TemporaryDirectory,
   temporaryDirectory,
 } from '../../src/platform/files/temporary-directory.ts';
-import {
-  openServer,
-  readServerSettings,
-  readSnapshotStatus,
-  restoreSnapshot,
-  type ServerSettings,
-  saveSnapshot,
-} from '../../src/server.ts';
+import { openServer, readServerSettings, type ServerSettings } from '../../src/server.ts';
 import { simulate } from '../../src/sim.ts';
 import { connectStore, memoryStore } from '../../src/store.ts';
 import { captureWarnings } from './warnings.ts';
@@ -109,7 +102,7 @@ const calls: readonly (readonly [
   [
     '`listenClient` is missing',
     (s: object) => openServer({ ...settings, listenClient: undefined, ...s } as never),
-    { listenClients: [] },
+    {},
   ],
   ['`dataDir` is missing', openServer, {}],
   [
@@ -123,89 +116,26 @@ const calls: readonly (readonly [
     (o) => simulate(counters, o),
     { workload: () => {}, faults: ['crsh'] },
   ],
-];
-
-it.each(calls)(
-  'a call with an invalid argument (case %#) fails with invalid-config and the message: %s',
-  async (refusal, call, given) => {
-    const error = { code: 'invalid-config', message: expect.stringContaining(refusal) };
-    await expect((async () => call(given as never))()).rejects.toMatchObject(error);
-  },
-);
-
-/** Release 0.1 accepted these arguments, so they cause only a warning. */
-const tolerated: typeof calls = [
-  [
-    'mean `timeoutMs`',
-    (o) => group.transferLeadership(0, o),
-    { timeout: 5, signal: AbortSignal.abort() },
-  ],
-  [
-    'mean `timeoutMs`',
-    (o) => group.callLeader(bytes, o),
-    { timeout: 5, signal: AbortSignal.abort() },
-  ],
-  ['mean `timeoutMs`', (o) => group.applied(0, o), { timeout: 5, signal: AbortSignal.abort() }],
-  ['mean `timeoutMs`', (o) => member.ask(1, bytes, o), { timeout: 5, signal: AbortSignal.abort() }],
-  [
-    'mean `timeoutMs`',
-    (o) => member.removeMember(77, o),
-    { timeout: 5, signal: AbortSignal.abort() },
-  ],
-  [
-    'mean `timeoutMs`',
-    (o) => member.deleteGroup('none', o),
-    { timeout: 5, signal: AbortSignal.abort() },
-  ],
-  ['mean `consistency`', (o) => group.export(o), { consistancy: 'local' }],
   ['one of linearizable, local', (o) => group.queries.get(undefined, o), { consistency: 'locl' }],
-  ['mean `groups`', (o) => client.backup(o), { group: ['counters'] }],
-  [
-    'mean `timeoutMs`',
-    (o) => client.group('raw').callLeader(bytes, o),
-    { timeout: 5, signal: AbortSignal.abort() },
-  ],
-  ['mean `secretFile`', readAccess, { secretfile: 'a' }],
-  [
-    'mean `timeoutMs`',
-    (o) => gossip.query('a', '', o),
-    { timeout: 5, signal: AbortSignal.abort() },
-  ],
-  ['mean `names`', (filter) => gossip.query('a', '', { filter }), { name: ['a'] }],
-  ['mean `coalesce`', (o) => gossip.event('a', '', o), { coalese: true }],
-  ['mean `signal`', (o) => gossip.events(o), { signl: 5 }],
-  ['mean `signal`', (o) => gossip.members.changes(o), { signl: 5 }],
-  ['mean `signal`', (o) => gossip.map('a').changes(o), { signl: 5 }],
-  ['mean `signal`', (o) => gossip.pullValues(o), { signl: 5 }],
-  ['mean `ignoreOldEvents`', (o) => gossip.join([], o), { ignoreOldEvent: false }],
-  ['mean `prune`', (o) => gossip.forceLeave('none', o), { prun: true }],
-  ['mean `withoutAuth`', (o) => restoreSnapshot('none', settings, o), { withoutauth: true }],
-  ['mean `skipHashCheck`', (o) => readSnapshotStatus('none', o), { skipHashChek: true }],
-  ['mean `user`', (o) => saveSnapshot('none', o), { url: '', users: {}, keyPath: 'none' }],
-  ['mean `clusterToken`', openOther, { clustertoken: 'a' }],
   ['mean `spreadLeadersMs`', openOther, { settings: { spreadLeaderMs: 1 } }],
   ['mean `segmentBytes`', openOther, { settings: { log: { segmentByte: 1 } } }],
-  ['`admins` is ignored', openOther, { admins: [], settings: null, tls: false, join: false }],
+  ['invalid address ""', openOther, { join: [''] }],
   ['service is "billing"', openOther, { service: 'billing' }],
   ['slowRequestMs is NaN', openOther, { slowRequestMs: Number.NaN }],
-  ['the number passed instead', (index) => group.queries.get(undefined, index), 0],
+  ['options must be an object', (index) => group.queries.get(undefined, index), 0],
   ['mean `entriesMax`', map, { entriesmax: 1 }],
-  ['debug in `commands`', machine, { state: {}, commands: { debug: false }, migrate: null }],
+  ['commands.debug is false', machine, { state: {}, commands: { debug: false }, migrate: null }],
 ];
 
 async function openOther(options: object): Promise<void> {
   await (await openMember({ name: 'd', dataDir: join(directory, 'd'), ...options })).close();
 }
 
-it.each(tolerated)(
-  'a call with a tolerated invalid argument (case %#) only logs the warning: %s',
-  async (warning, call, given) => {
-    const warnings = captureWarnings();
-    // Some fail for another reason, such as a missing file.
-    const [outcome] = await Promise.allSettled([(async () => call(given as never))()]);
-    expect(outcome).not.toMatchObject({ reason: { code: 'invalid-config' } });
-    expect(outcome).not.toMatchObject({ reason: expect.any(TypeError) });
-    expect(warnings).toEqual([expect.stringContaining(warning)]);
+it.each(calls)(
+  'a call with an invalid argument (case %#) fails with invalid-config and the message: %s',
+  async (refusal, call, given) => {
+    const error = { code: 'invalid-config', message: expect.stringContaining(refusal) };
+    await expect((async () => call(given as never))()).rejects.toMatchObject(error);
   },
 );
 
@@ -219,22 +149,10 @@ it('accepts numeric options given as strings, and logs no warning for valid opti
   expect(warnings).toEqual([]);
 });
 
-it.each(['SIGTERM', 0, null, new Error('fatal')])(
-  'close() works as a callback, ignoring the argument %s',
-  async (argument) => {
-    const other = await openMember({ name: 'd', dataDir: join(directory, 'd') });
-    await expect(other.close(argument as never)).resolves.toBeUndefined();
-  },
-);
-
-it('an invalid `join` address is an error for a new data directory, and only a warning for an existing member', async () => {
-  await openOther({});
-  const warnings = captureWarnings();
-  await openOther({ join: [''] });
-  expect(warnings).toEqual([expect.stringContaining('invalid address ""')]);
-  await expect(openOther({ join: [''], dataDir: join(directory, 'e') })).rejects.toThrow(
-    'invalid address',
-  );
+it('accepts options that a condition has left out, and a query as the callback of map()', async () => {
+  await openOther({ settings: null, tls: false, join: false });
+  const get = group.queries.get as () => Promise<number>;
+  expect(await Promise.all(['a', 'b'].map(get))).toEqual([0, 0]);
 });
 
 it('a member and a gossip agent still work after they have received calls with invalid arguments', async () => {

@@ -1,6 +1,6 @@
 /** Rate limits shared by all instances of a service. */
 
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import { fittedName } from '../../store/backends/key-layout.ts';
 import type { LimiterTuning } from '../../store/local/limiter.ts';
@@ -62,12 +62,12 @@ export class RateLimitStore {
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
-    checkOptions(options, limitOptionNames, store?.core?.isStrict);
+    options = readOptions(options, limitOptionNames);
     const { prefix = 'rate/' } = options;
     this.#store = store;
     this.#call = callOptionsOf(options);
     this.prefix = prefix;
-    const tuning = localTuningOf(options, store);
+    const tuning = localTuningOf(options);
     if (tuning) this.#local = new LocalHits(store, prefix, tuning, new NodeCrypto());
   }
 

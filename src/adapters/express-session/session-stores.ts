@@ -1,12 +1,12 @@
 /** Sessions shared by all instances of a service. */
 
 import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { isThenable } from '../../machine/answer.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import { bytesMaxDefault, checkStaleMs } from '../../store/local/options.ts';
 import type { Store } from '../../store/store.ts';
-import { callOptionsOf } from '../options.ts';
+import { callOptionsOf, readOwnOptions } from '../options.ts';
 import type { TtlMap } from '../ttl-map.ts';
 import {
   type ExpressLibrary,
@@ -56,6 +56,7 @@ export interface SessionMethods {
 }
 
 const dayMs = 86_400_000;
+const sessionOptionNames = { prefix: 'text', timeoutMs: 'number', ttlMs: 'number' };
 const prefixDefault = 'sessions/';
 const localTimeoutMs = 3_000;
 
@@ -95,7 +96,7 @@ export function sessionStore(
   store: Store,
   options: SessionStoreOptions = {},
 ): object {
-  checkOptions(options, { prefix: true, timeoutMs: true, ttlMs: true }, store?.core?.isStrict);
+  options = readOptions(options, sessionOptionNames);
   const { prefix = prefixDefault, ttlMs = dayMs } = options;
   return storeOf(
     library,
@@ -152,7 +153,8 @@ export function localSessions(
       'the default export of express-session or @fastify/session',
     );
   if (typeof store?.keyspace !== 'function') throw wrongValue('store', store, 'an open store');
-  checkStaleMs(given?.staleMs);
+  given = readOwnOptions(given, { ...sessionOptionNames, staleMs: 'number', bytesMax: 'number' });
+  checkStaleMs(given.staleMs);
   const {
     prefix = prefixDefault,
     ttlMs = dayMs,

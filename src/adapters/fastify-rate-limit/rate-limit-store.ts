@@ -1,6 +1,6 @@
 /** A store for `@fastify/rate-limit` that all instances of a service share. */
 
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import type { HitCount } from '../../primitives/hit-count.ts';
 import type { LimiterTuning } from '../../store/local/limiter.ts';
@@ -62,9 +62,9 @@ export function rateLimitStore(
 ): new (
   pluginOptions: object,
 ) => FastifyStore {
-  checkOptions(options, limitOptionNames, store?.core?.isStrict);
+  options = readOptions(options, limitOptionNames);
   const prefix = options.prefix ?? 'fastify/';
-  const tuning = localTuningOf(options, store);
+  const tuning = localTuningOf(options);
   if (tuning) return localStore(new LocalHits(store, prefix, tuning, new NodeCrypto()));
   const counts = new HitCounts(store, prefix, options, new NodeCrypto());
   return class Limiter implements FastifyStore {

@@ -1,7 +1,7 @@
 /** A Keyv adapter, for a cache shared by all instances of a service. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
@@ -60,7 +60,7 @@ export class KeyvStorage {
 
   /** @param store the backing store; Keyv's `disconnect()` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
-    checkOptions(options, { cache: true, prefix: true, timeoutMs: true }, store?.core?.isStrict);
+    options = readOptions(options, { cache: true, prefix: 'text', timeoutMs: 'number' });
     const { cache, prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
     if (cache === undefined) return;

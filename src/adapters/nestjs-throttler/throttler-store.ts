@@ -1,6 +1,6 @@
 /** Storage for `@nestjs/throttler` that all instances of a service share. */
 
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import type { LimiterTuning } from '../../store/local/limiter.ts';
 import type { Store } from '../../store/store.ts';
@@ -49,10 +49,10 @@ export class ThrottlerStore {
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: ThrottlerStoreOptions = {}) {
-    checkOptions(options, limitOptionNames, store?.core?.isStrict);
+    options = readOptions(options, limitOptionNames);
     const prefix = options.prefix ?? 'throttler/';
     this.#counts = new HitCounts(store, prefix, options, new NodeCrypto());
-    const tuning = localTuningOf(options, store);
+    const tuning = localTuningOf(options);
     if (tuning) this.#local = new LocalHits(store, prefix, tuning, new NodeCrypto());
   }
 

@@ -1,8 +1,8 @@
 /** The decorators that mark a provider as a worker, and the search for such providers. */
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 import type { ItemRun } from '../../store/items/item-run.ts';
-import type { QueueWorkOptions } from '../../store/queues/work-options.ts';
+import { type QueueWorkOptions, workOptionNames } from '../../store/queues/work-options.ts';
 import type { WorkflowRun } from '../../store/queues/workflow.ts';
 import { type Module, type ModuleRef, type Modules, nest, type Wrapper } from './nest.ts';
 
@@ -38,8 +38,8 @@ export function Processor(
   options: ProcessorOptions = {},
 ): ClassDecorator {
   const given = typeof queue === 'object' ? queue : { name: queue };
-  checkOptions(given, { name: true, scope: 'number' }, true);
-  const { name, scope } = given;
+  const { name, scope } = readOptions(given, { name: 'text', scope: 'number' });
+  options = readOptions(options, workOptionNames);
   if (typeof name !== 'string') throw wrongValue('the name of a queue', name, 'text');
   return (target) => {
     if (scope !== undefined) nest('common').Injectable({ scope })(target);

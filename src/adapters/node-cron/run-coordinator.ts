@@ -1,6 +1,6 @@
 /** Runs each scheduled execution of a job on only one instance. */
 
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { text } from '../../store/keys/formats.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
@@ -43,7 +43,7 @@ const dayMs = 86_400_000;
  * ```
  */
 export function runCoordinator(store: Store, options: RunCoordinatorOptions = {}): RunCoordinator {
-  checkOptions(options, { prefix: true, timeoutMs: true, keepMs: true }, store?.core?.isStrict);
+  options = readOptions(options, { prefix: 'text', timeoutMs: 'number', keepMs: 'number' });
   const { prefix = 'node-cron/', keepMs = dayMs } = options;
   const call = callOptionsOf(options);
   const taken = store.keyspace(prefix, text);

@@ -4,10 +4,11 @@ import { durationMsMax } from '../../base/check-number.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import type { HitCount } from '../../primitives/hit-count.ts';
-import type { LimiterTuning } from '../../store/local/limiter.ts';
+import { type LimiterTuning, tuningNames } from '../../store/local/limiter.ts';
 import type { Store } from '../../store/store.ts';
 import { HitCounts } from '../hit-counts.ts';
 import { LocalHits, localTuningOf, notLocal } from '../local-hits.ts';
+import { readOwnOptions } from '../options.ts';
 
 /** The exports of `rate-limiter-flexible` that {@link rateLimiter} needs. */
 export interface FlexibleLibrary {
@@ -59,6 +60,7 @@ export function rateLimiter<Library extends FlexibleLibrary>(
 ): InstanceType<Library['RateLimiterRedis']> {
   if (typeof library?.RateLimiterRedis !== 'function')
     throw wrongValue('library', library, 'the exports of rate-limiter-flexible');
+  options = readOwnOptions(options, { ...tuningNames, timeoutMs: 'number', local: 'boolean' });
   // The library exports no base class for stores, but its own stores extend one.
   const StoreLimiter: new (options: object) => Settings = Object.getPrototypeOf(
     library.RateLimiterRedis,
@@ -91,7 +93,7 @@ export function rateLimiter<Library extends FlexibleLibrary>(
     }
   }
   const limiter = new RateLimiterQuorate(options);
-  const tuning = localTuningOf(options, store);
+  const tuning = localTuningOf(options);
   if (tuning) Object.assign(limiter, localMethods(store, limiter, tuning));
   return limiter as InstanceType<Library['RateLimiterRedis']>;
 }

@@ -2,13 +2,12 @@
 
 import { checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import { nodeSealedBoxes } from '../../platform/crypto/node-sealed-box.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
 import { bytes } from '../../store/keys/formats.ts';
-import type { Retention } from '../../store/runtime/retention.ts';
+import { type Retention, retentionNames } from '../../store/runtime/retention.ts';
 import type { Store } from '../../store/store.ts';
-import { checkFlag } from '../options.ts';
 import { QuorateAdapter } from './adapter.ts';
 import { type AnyEvents, Emitter, type EventMap } from './emitter.ts';
 import { type Medium, Router } from './router.ts';
@@ -43,13 +42,13 @@ export type AdapterFactory = <Adapter>(nsp: {
 }) => Adapter;
 
 const optionNames: NamesOf<AdapterOptions> = {
-  topic: true,
-  durable: true,
-  keep: 'object',
-  sessionKeyPrefix: true,
-  timeoutMs: true,
-  heartbeatInterval: true,
-  heartbeatTimeout: true,
+  topic: 'text',
+  durable: 'boolean',
+  keep: retentionNames,
+  sessionKeyPrefix: 'text',
+  timeoutMs: 'number',
+  heartbeatInterval: 'number',
+  heartbeatTimeout: 'number',
 };
 const topicDefault = 'socket.io';
 const timeoutMsDefault = 4_000;
@@ -71,7 +70,7 @@ const keptBatchesDefault = 100_000;
  * ```
  */
 export function createAdapter(store: Store, options: AdapterOptions = {}): AdapterFactory {
-  checkOptions(options, optionNames, store?.core?.isStrict);
+  options = readOptions(options, optionNames);
   const {
     topic = topicDefault,
     sessionKeyPrefix = `${topic}/session/`,
@@ -122,7 +121,7 @@ export function createEmitter<Events extends EventMap<Events> = AnyEvents>(
   options: EmitterOptions = {},
 ): Emitter<Events> {
   // Accept the adapter's options too, so that one object can serve both functions.
-  checkOptions(options, optionNames, store?.core?.isStrict);
+  options = readOptions(options, optionNames);
   return new Emitter(routerOf(store, options, 0).bus);
 }
 
@@ -130,7 +129,6 @@ function routerOf(store: Store, options: EmitterOptions, heartbeatTimeout: numbe
   if (typeof store?.topic !== 'function') throw wrongValue('store', store, 'an open store');
   const { topic = topicDefault, timeoutMs = timeoutMsDefault } = options;
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
-  checkFlag('durable', options.durable, store);
   const keep = { count: keptBatchesDefault, ...options.keep };
   const medium: Medium =
     options.durable === false

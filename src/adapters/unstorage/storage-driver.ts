@@ -1,7 +1,7 @@
 /** A driver for unstorage, the storage layer of Nitro and Nuxt. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { bytes } from '../../store/keys/formats.ts';
 import type { Keyspace } from '../../store/keys/keyspace.ts';
@@ -71,11 +71,12 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
  * ```
  */
 export function storageDriver(store: Store, options: StorageDriverOptions = {}): StorageDriver {
-  checkOptions(
-    options,
-    { prefix: true, timeoutMs: true, ttl: true, watchFailed: true },
-    store?.core?.isStrict,
-  );
+  options = readOptions(options, {
+    prefix: 'text',
+    timeoutMs: 'number',
+    ttl: 'number',
+    watchFailed: 'function',
+  });
   const { prefix = 'unstorage/' } = options;
   const items: Keyspace<Uint8Array> = store.keyspace(prefix, bytes);
   const call = callOptionsOf(options);

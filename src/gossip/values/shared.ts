@@ -7,7 +7,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { readOptions } from '../../base/lenient-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { BoundedQueue } from '../queue.ts';
 import { decodeValue, encodeValue } from './codec.ts';
 import { type Entry, type EntryKey, keyBytesMax, nameBytesMax } from './entry.ts';

@@ -28,7 +28,7 @@ import { checkPeers } from '../check-options.ts';
 import type { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
 import { checkGroupName } from '../groups/member-groups.ts';
-import type { PeerOption } from '../options.ts';
+import { memberOptionNames, type PeerOption } from '../options.ts';
 import { type BackupSource, backupFrames, inspectBackup, summaries } from './backup-source.ts';
 import { holdsKeys, placeRaisedStore, type RevisionBumper } from './raised-store.ts';
 import {
@@ -57,11 +57,11 @@ export interface RestoreMemberOptions extends RestoreBumps {
 
 export const restoreMemberOptionNames: NamesOf<RestoreMemberOptions> = {
   from: true,
-  name: true,
-  peers: true,
-  clusterToken: true,
+  name: 'text',
+  peers: memberOptionNames.peers,
+  clusterToken: 'id',
   bumpRevision: 'number',
-  markCompacted: true,
+  markCompacted: 'boolean',
   bumpTerm: 'number',
   groups: 'list',
 };

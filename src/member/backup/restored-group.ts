@@ -51,7 +51,7 @@ export interface RestoreGroupOptions extends RequestOptions {
 
 export const restoreGroupOptionNames: NamesOf<RestoreGroupOptions> = {
   ...requestOptionNames,
-  group: true,
+  group: 'text',
   bumpTerm: 'number',
 };
 

@@ -29,7 +29,7 @@ export interface RemoveMemberOptions extends RequestOptions {
 
 export const removeMemberOptionNames: NamesOf<RemoveMemberOptions> = {
   ...requestOptionNames,
-  force: true,
+  force: 'boolean',
 };
 
 /** How long members get to connect and respond. A remote operator's attempt can end after 2 s. */

@@ -1,8 +1,7 @@
 /** One replicated machine, as the application on this member sees it. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { checkBytes, checkListener, type NamesOf } from '../../base/known-options.ts';
-import { readOptions } from '../../base/lenient-options.ts';
+import { checkBytes, checkListener, type NamesOf, readOptions } from '../../base/known-options.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Event } from '../../engine/event.ts';
 import type { SessionMark } from '../../engine/group/envelope.ts';
@@ -59,13 +58,10 @@ export interface ProposeOptions extends RequestOptions {
 export const proposeOptionNames: NamesOf<ProposeOptions> = {
   ...requestOptionNames,
   requiredTerm: 'number',
-  session: 'object',
-  idempotencyKey: true,
-  makesRoom: true,
+  session: { client: 'id', sequence: 'number' },
+  idempotencyKey: 'id',
+  makesRoom: 'boolean',
 };
-
-/** Ignoring a malformed session would apply a retried command twice. */
-export const strictProposeOptions = ['session'];
 
 /** The argument of a {@link Group.lead} job. */
 export interface Leading {
@@ -150,7 +146,7 @@ export class Group<State extends Machine = Machine> {
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<unknown> {
     const { id: group } = this;
     checkBytes('a command', command);
-    options = readOptions(options, proposeOptionNames, strictProposeOptions);
+    options = readOptions(options, proposeOptionNames);
     const { requiredTerm = 0, makesRoom } = options;
     const session = sessionOf(options);
     const info = this.#requestInfo('propose');
@@ -207,6 +203,7 @@ export class Group<State extends Machine = Machine> {
   /**
    * Checks whether a local read is safe now. While a snapshot is being installed, or a typed machine
    * replays its log, returns a promise that resolves when the state is complete.
+   * @hidden
    */
   whole(options: RequestOptions = {}): Promise<unknown> | undefined {
     const { engine } = this.#host;
@@ -377,7 +374,7 @@ export class Group<State extends Machine = Machine> {
     return new Backup(backups, { first: await backups.iterate(this.taking(options)) });
   }
 
-  /** Called by the member to include this group in a backup. */
+  /** Called by the member to include this group in a backup. @hidden */
   taking(options: BackupOptions): BackupTaking {
     const { consistency = 'linearizable', at = 0 } = options;
     const ready = async (): Promise<void> => {

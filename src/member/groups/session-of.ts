@@ -16,11 +16,7 @@ export function sessionOf({
 }): SessionMark | undefined {
   if (session === undefined && idempotencyKey === undefined) return undefined;
   const mark = session ?? { client: idempotencyKey!, sequence: 1 };
-  const { sequence } = mark;
-  // Release 0.1 accepted numeric client ids, and logged them as text.
-  const client = ['number', 'bigint'].includes(typeof mark.client)
-    ? String(mark.client)
-    : mark.client;
+  const { client, sequence } = mark;
   if (typeof client !== 'string') throw wrongValue("a session's client", client, 'text');
   if (session !== undefined && idempotencyKey !== undefined) {
     throw new QuorateError(
@@ -41,5 +37,5 @@ export function sessionOf({
       },
     );
   }
-  return client === mark.client ? mark : { ...mark, client };
+  return mark;
 }

@@ -4,8 +4,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import type { NamesOf } from '../../base/known-options.ts';
-import { readOptions } from '../../base/lenient-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { callsFor } from '../../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
@@ -25,7 +24,6 @@ import {
   type Leading,
   type ProposeOptions,
   proposeOptionNames,
-  strictProposeOptions,
 } from './group.ts';
 import { type RaisingHost, VersionRaising } from './version-raising.ts';
 
@@ -210,11 +208,14 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   ): Promise<Value> {
     const { definition } = this.machine;
     const run = (requiredTerm: number, signal: AbortSignal): Value | Promise<Value> => {
+      const inTerm = (more: ProposeOptions = {}) => ({
+        ...readOptions(more, proposeOptionNames),
+        requiredTerm,
+      });
       const commands = callsFor(definition.commands.keys(), (name, input, more) =>
-        this.#command(name, input, { ...(more as ProposeOptions | undefined), requiredTerm }),
+        this.#command(name, input, inTerm(more as ProposeOptions | undefined)),
       ) as CommandCalls<Definition, ProposeOptions>;
-      const propose: Leading['propose'] = (command, more) =>
-        this.propose(command, { ...more, requiredTerm });
+      const propose: Leading['propose'] = (command, more) => this.propose(command, inTerm(more));
       return job({ signal, term: requiredTerm, propose, commands });
     };
     return this.runLeading(run, options);
@@ -237,7 +238,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   #proposeCommand(name: string, bytes: Uint8Array, options: ProposeOptions): Promise<unknown> {
     if (this.#gate.refusal(name) === undefined) return super.propose(bytes, options);
     // Members that start together need a moment to learn which commands the others have.
-    const checked = readOptions(options, proposeOptionNames, strictProposeOptions);
+    const checked = readOptions(options, proposeOptionNames);
     return this.#gate.whenAdmitted(name, checked, (timeoutMs) =>
       super.propose(bytes, { ...checked, timeoutMs }),
     );

@@ -13,6 +13,7 @@ import {
   type BucketUse,
   bucketMethods,
   type OpenedBucket,
+  readBucket,
 } from '../../ports/bucket.ts';
 import { cloudOf } from '../../ports/cloud-client.ts';
 import { DirectoryBucket } from './directory-bucket.ts';
@@ -47,7 +48,8 @@ export async function openBucket(
   if (typeof spec !== 'object' || spec === null)
     throw wrongValue('cluster.bucket', spec, 'a URL, a path, the settings of a store or a Bucket');
   const missing = bucketMethods.filter((name) => typeof Reflect.get(spec, name) !== 'function');
-  if (missing.length === bucketMethods.length) return openRemote(spec as BucketOptions);
+  if (missing.length === bucketMethods.length)
+    return openRemote(readBucket('cluster.bucket', spec) as BucketOptions);
   if (missing.length === 0) return { bucket: adaptBucket(spec as Bucket), location: 'BUCKET' };
   throw invalidBucket(`\`cluster.bucket\` lacks these methods of a Bucket: ${missing.join(', ')}`);
 }

@@ -1,5 +1,5 @@
 /** Opens a `gs://` or `azblob://` bucket, with the application's client or the environment's credentials. */
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import type { BucketOptions, OpenedBucket } from '../../ports/bucket.ts';
 import { accessSourceOf, type Cloud } from '../../ports/cloud-client.ts';
 import { applicationPackage } from '../application-package.ts';
@@ -20,7 +20,7 @@ const clouds = {
 
 /** Sends no request. @throws QuorateError `invalid-config` */
 export function openCloud(cloud: Cloud, options: BucketOptions, env: Environment): OpenedBucket {
-  checkOptions(options, { url: 'text', client: 'object' }, true);
+  options = readOptions(options, { url: 'text', client: 'object' });
   const { name, folders } = parseUrl(options.url.trim(), cloud);
   const { Bucket, ambient, wanted } = clouds[cloud];
   const access = accessSourceOf(cloud, options.client ?? ambient(env), {

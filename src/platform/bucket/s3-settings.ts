@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { wrongValue } from '../../base/known-options.ts';
 import type { BucketCredentials, BucketOptions } from '../../ports/bucket.ts';
 
 export interface S3Settings {
@@ -25,15 +25,6 @@ export interface S3Settings {
 type Environment = Readonly<Record<string, string | undefined>>;
 type ClientConfig = Readonly<Record<string, unknown>>;
 
-const optionNames: NamesOf<BucketOptions> = {
-  url: 'text',
-  endpoint: 'text',
-  region: 'text',
-  forcePathStyle: true,
-  credentials: true,
-  client: 'object',
-};
-
 export function invalidBucket(text: string, cause?: unknown): QuorateError {
   return new QuorateError('invalid-config', text, {
     cause,
@@ -45,7 +36,6 @@ export function invalidBucket(text: string, cause?: unknown): QuorateError {
 export async function s3Settings(options: BucketOptions, env: Environment): Promise<S3Settings> {
   if (typeof options.url !== 'string')
     throw invalidBucket("`cluster.bucket` needs a `url`, such as 's3://my-bucket/shop'");
-  checkOptions(options, optionNames, true);
   const { name, folders } = parseUrl(options.url.trim());
   const config = options.client ? configOf(options.client) : undefined;
   const region = await regionOf(options, config, env);

@@ -1,12 +1,12 @@
 /** Runtime validation of application-supplied settings, for callers without a type checker. */
 
 import { invalid } from '../../base/invalid.ts';
-import { type NamesOf, wrongValue } from '../../base/known-options.ts';
-import { readOptions } from '../../base/lenient-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
+import { tlsFileNames, tlsProtocolNames } from '../../ports/access-fields.ts';
 import type { ServerSettings } from './settings.ts';
 
 const settingNames: NamesOf<ServerSettings> = {
-  name: true,
+  name: 'text',
   dataDir: 'text',
   store: ['memory', 'disk'],
   listenClient: 'list',
@@ -17,7 +17,7 @@ const settingNames: NamesOf<ServerSettings> = {
   advertisePeerUrls: 'list',
   initialCluster: 'list',
   initialClusterState: ['new', 'existing'],
-  clusterToken: true,
+  clusterToken: 'text',
   heartbeatIntervalMs: 'number',
   electionTimeoutMs: 'number',
   clusterWaitMs: 'number',
@@ -34,20 +34,20 @@ const settingNames: NamesOf<ServerSettings> = {
   authToken: 'text',
   authTokenTtlMs: 'number',
   autoCompaction: 'object',
-  strictReconfiguration: true,
-  repair: true,
-  forceNewCluster: true,
-  clientTls: 'object',
-  peerTls: 'object',
-  tlsProtocol: 'object',
-  clientAutoTls: true,
-  peerAutoTls: true,
+  strictReconfiguration: 'boolean',
+  repair: 'boolean',
+  forceNewCluster: 'boolean',
+  clientTls: tlsFileNames,
+  peerTls: tlsFileNames,
+  tlsProtocol: tlsProtocolNames,
+  clientAutoTls: 'boolean',
+  peerAutoTls: 'boolean',
   autoTlsValidityYears: 'number',
   hostNames: 'list',
   origins: 'list',
-  gateway: true,
+  gateway: 'boolean',
   ui: ['read', 'write', 'off'],
-  strictSecurity: true,
+  strictSecurity: 'boolean',
   logLevel: ['debug', 'info', 'warn', 'error'],
   given: 'object',
   warnings: 'list',

@@ -17,16 +17,13 @@ export interface StoreOptions {
    * Default: 90% of the process's heap limit.
    */
   readonly pendingBytesMax?: number;
-  /**
-   * Throws `invalid-config` for an unknown or invalid option of any call, instead of ignoring it with a
-   * warning. The result type of `once()` then says what JSON returns. Default false.
-   */
-  readonly strict?: boolean;
+  /** Every store rejects unknown and invalid options. Default true. @hidden */
+  readonly strict?: true;
 }
 
 export const storeOptionNames: NamesOf<StoreOptions> = {
-  timeoutMs: true,
-  sessionTtlMs: true,
-  pendingBytesMax: true,
-  strict: true,
+  timeoutMs: 'number',
+  sessionTtlMs: 'number',
+  pendingBytesMax: 'number',
+  strict: [true],
 };

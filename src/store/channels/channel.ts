@@ -1,6 +1,6 @@
 /** Publish and subscribe without storage: at most once, and in each publisher's order. */
 import { whenFired } from '../../base/cancel-signal.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { wireName } from '../backends/key-layout.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
@@ -63,7 +63,7 @@ export class Channel<Value, Given = Value> {
    */
   async publish(value: Given, options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     const body = encodeValue(this.#format, value);
     const earlier = this.#encoding;
     if (ArrayBuffer.isView(body) && earlier === undefined)
@@ -85,8 +85,8 @@ export class Channel<Value, Given = Value> {
    *   `native-store-required`, `access-denied`, `over-quota` beyond 100,000 subscriptions
    */
   subscribe(options: ChannelSubscribeOptions = noOptions): ChannelSubscription<Value> {
-    const { isStrict, phase, logger } = this.#core;
-    checkOptions(options, subscribeOptionNames, isStrict);
+    const { phase, logger } = this.#core;
+    options = readOptions(options, subscribeOptionNames);
     const reportGap = async (): Promise<void> => {
       try {
         await options.onGap?.();

@@ -1,6 +1,6 @@
 /** An atomic counter shared by all instances. No addition is lost or counted twice. */
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { quotable } from '../../base/quoting.ts';
 import { addToCounter, getCounter, setCounter } from '../../primitives/counter.ts';
 import { counterPrefix } from '../../primitives/record-keys.ts';
@@ -27,14 +27,14 @@ export class Counter {
   add(by = 1, options: CallOptions = {}): Promise<number> {
     return this.#core.startCall('plain', () => {
       checkInteger(by);
-      checkOptions(options, callOptionNames, this.#core.isStrict);
+      options = readOptions(options, callOptionNames);
       return this.#core.executor.runFor('value', addToCounter, [this.#key, by], options);
     });
   }
 
   /** The current value; 0 for a new counter. */
   async get(options: CallOptions = {}): Promise<number> {
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     return (await this.#core.executor.run(getCounter, this.#key, options)).value;
   }
 
@@ -42,7 +42,7 @@ export class Counter {
   async set(value: number, options: CallOptions = {}): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     checkInteger(value);
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     await this.#core.executor.run(setCounter, [this.#key, value], options);
   }
 }

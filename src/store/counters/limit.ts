@@ -2,7 +2,7 @@
 
 import { wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { quotable } from '../../base/quoting.ts';
 import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
@@ -59,9 +59,8 @@ export function limit(
   options: LimitOptions | QuotaOptions,
 ): Promise<LimitAnswer> {
   return core.startCall('plain', () => {
-    // Earlier releases ignored `resetAt` beside `perMs`, so there it remains an unknown option.
-    const hasLength = options?.perMs !== undefined;
-    checkOptions(options, hasLength ? limitOptionNames : quotaOptionNames, core.isStrict);
+    const hasLength = (options?.perMs ?? undefined) !== undefined;
+    options = readOptions(options, hasLength ? limitOptionNames : quotaOptionNames);
     return hasLength || (options as QuotaOptions).resetAt === undefined
       ? take(core, key, options as LimitOptions)
       : takeUntil(core, () => limitKey(key), options as QuotaOptions);
@@ -130,6 +129,6 @@ function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnsw
 }
 
 export async function reset(core: Core, key: string, options: CallOptions): Promise<void> {
-  checkOptions(options, callOptionNames, core.isStrict);
+  options = readOptions(options, callOptionNames);
   await core.executor.run(resetLimit, limitKey(key), options);
 }

@@ -7,29 +7,17 @@ import {
   wireCount,
   wireDuration,
 } from '../../base/check-number.ts';
-import { QuorateError } from '../../base/errors.ts';
-import {
-  checkOptions,
-  type NamesOf,
-  warnUnknownFields,
-  wrongValue,
-} from '../../base/known-options.ts';
+import { type NamesOf, readOptions, readValue, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import {
-  backoffShape,
-  itemNameLengthMax,
-  traitFields,
-  versionMax,
-} from '../../primitives/queue/item-traits.ts';
+import { itemNameLengthMax, traitFields, versionMax } from '../../primitives/queue/item-traits.ts';
 import { backoffMsMax, type RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import type { Push } from '../../primitives/queue/push.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { PushIds } from '../keys/derived-ids.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
-import { type Retention, retentionOf } from '../runtime/retention.ts';
+import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
 
 /**
  * Options of a queue. Retry options apply to the workers of this object. The limits and retentions are
@@ -100,37 +88,41 @@ export interface SendOptions extends WriteOptions {
   readonly idempotencyKey?: string;
 }
 
+export const pushIdChoices = ['payload', 'position'] as const;
+const backoffs = ['fixed', 'exponential'] as const;
+const rateNames = { points: 'number', perMs: 'number', max: 'number', duration: 'number' };
+
 export const queueOptionNames: NamesOf<QueueOptions> = {
-  visibilityMs: true,
-  attempts: true,
-  retryMs: true,
-  jitter: true,
-  pushIds: true,
-  backoff: true,
-  crashes: true,
-  version: true,
-  versionTimeoutMs: true,
-  abandonAfterMs: true,
-  concurrency: true,
-  groupConcurrency: true,
-  rateLimit: true,
-  keepCompleted: true,
-  keepFailed: true,
-  schedules: true,
+  visibilityMs: 'number',
+  attempts: 'number',
+  retryMs: 'number',
+  jitter: 'number',
+  pushIds: pushIdChoices,
+  backoff: backoffs,
+  crashes: 'number',
+  version: 'number',
+  versionTimeoutMs: 'number',
+  abandonAfterMs: 'number',
+  concurrency: 'number',
+  groupConcurrency: 'number',
+  rateLimit: readRate,
+  keepCompleted: retentionNames,
+  keepFailed: retentionNames,
+  schedules: 'boolean',
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
-  delayMs: true,
-  runAt: true,
-  ifExists: true,
-  attempts: true,
-  id: true,
-  priority: true,
-  group: true,
-  name: true,
-  retryMs: true,
-  backoff: true,
-  keepCompleted: true,
-  keepFailed: true,
+  delayMs: 'number',
+  runAt: readTime,
+  ifExists: ['ignore', 'replace', 'replace-finished', 'throw'],
+  attempts: 'number',
+  id: readId,
+  priority: 'number',
+  group: readId,
+  name: 'text',
+  retryMs: 'number',
+  backoff: backoffs,
+  keepCompleted: 'boolean',
+  keepFailed: 'boolean',
 };
 export const pushOptionNames: NamesOf<PushOptions> = { ...writeOptionNames, ...itemOptionNames };
 
@@ -146,11 +138,6 @@ export interface QueueConfig {
   readonly hasSchedules: boolean;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
-  /**
-   * Whether every setting was given in a form that earlier releases ignored: see {@link
-   * isConverted}.
-   */
-  readonly areSettingsConverted: boolean;
 }
 
 const unlimited = {
@@ -160,31 +147,25 @@ const unlimited = {
 };
 
 /** @throws QuorateError `invalid-config` */
-export function queueConfigOf(
-  options: QueueOptions,
-  leniently: OptionReader,
-  isStrict: boolean,
-): QueueConfig {
-  checkOptions(options, queueOptionNames, isStrict);
-  const [visibilityMs = 3_600_000, attempts = 5, retryMs = 1_000] = [
-    options.visibilityMs,
-    options.attempts,
-    options.retryMs,
-  ].map(numberOf);
+export function queueConfigOf(given: QueueOptions): QueueConfig {
+  const options = readOptions(given, queueOptionNames);
+  const { visibilityMs = 3_600_000, attempts = 5, retryMs = 1_000, jitter = 0 } = options;
+  checkNumber('jitter', jitter, { max: 1 });
+  checkInteger('version', options.version, 0, versionMax);
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
   checkRetryMs(retryMs);
-  const given = Object.entries({
-    concurrency: leniently('concurrency', options.concurrency, limitOf),
-    groupConcurrency: leniently('groupConcurrency', options.groupConcurrency, limitOf),
-    rateLimit: leniently('rateLimit', options.rateLimit, rateOf),
-    keepCompleted: leniently('keepCompleted', options.keepCompleted, (name, keep) =>
-      retentionOf(name, numbersOf(keep), defaultRetention),
+  const stored = Object.entries({
+    concurrency: ifGiven('concurrency', options.concurrency, limitOf),
+    groupConcurrency: ifGiven('groupConcurrency', options.groupConcurrency, limitOf),
+    rateLimit: ifGiven('rateLimit', options.rateLimit, rateOf),
+    keepCompleted: ifGiven('keepCompleted', options.keepCompleted, (name, keep) =>
+      retentionOf(name, keep, defaultRetention),
     ),
-    keepFailed: leniently('keepFailed', options.keepFailed, (name, keep) =>
-      retentionOf(name, numbersOf(keep), unlimited),
+    keepFailed: ifGiven('keepFailed', options.keepFailed, (name, keep) =>
+      retentionOf(name, keep, unlimited),
     ),
-    versionTimeoutMs: leniently('versionTimeoutMs', options.versionTimeoutMs, (name, ms) =>
+    versionTimeoutMs: ifGiven('versionTimeoutMs', options.versionTimeoutMs, (name, ms) =>
       Math.max(1, wireDuration(durationOf(name, ms))),
     ),
   }).filter(([, value]) => value);
@@ -195,34 +176,17 @@ export function queueConfigOf(
       retryMs: wireDuration(retryMs),
     },
     newerPolicy: {
-      version: leniently('version', options.version, versionOf) || undefined,
-      crashes: leniently('crashes', options.crashes, crashesOf) || undefined,
-      backoff: leniently('backoff', options.backoff, backoffOf) === 'fixed' ? 'fixed' : undefined,
+      version: options.version || undefined,
+      crashes: ifGiven('crashes', options.crashes, crashesOf) || undefined,
+      backoff: options.backoff === 'fixed' ? 'fixed' : undefined,
     },
-    stallMs: options.visibilityMs == null ? 30_000 : wireDuration(visibilityMs),
-    jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
-    pushIds: leniently('pushIds', options.pushIds, pushIdsOf),
-    abandonAfterMs: leniently('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
-    hasSchedules: leniently('schedules', options.schedules, flagOf) ?? false,
-    areSettingsConverted: given.every(([name]) => isConverted(name, options)),
-    settings: given.length === 0 ? undefined : Object.fromEntries(given),
+    stallMs: options.visibilityMs === undefined ? 30_000 : wireDuration(visibilityMs),
+    jitter,
+    pushIds: options.pushIds,
+    abandonAfterMs: ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
+    hasSchedules: options.schedules ?? false,
+    settings: stored.length === 0 ? undefined : Object.fromEntries(stored),
   };
-}
-
-/**
- * Whether an option has a form that earlier releases ignored, such as a number given as a string. A
- * backend that lacks the option must keep ignoring it, or a program that works there would start to
- * throw.
- */
-export function isConverted(name: string, options: object): boolean {
-  const given: unknown = Reflect.get(options, name);
-  if (given === undefined || given === null) return false;
-  if (name.startsWith('keep')) return Object.values(given).some((each) => typeof each === 'string');
-  if (name === 'id' || name === 'group')
-    return typeof given !== 'string' && typeof given !== 'number';
-  if (name !== 'rateLimit') return typeof given === 'string';
-  const { points, perMs } = given as Rate;
-  return typeof points !== 'number' || typeof perMs !== 'number';
 }
 
 export function checkRetryMs(retryMs: number): void {
@@ -233,77 +197,14 @@ export function checkRetryMs(retryMs: number): void {
     );
 }
 
-export function warnNotNative(queue: string, names: readonly string[]): void {
-  for (const name of names) {
-    warnOnce(
-      `the option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it needs Quorate members, and a finalized store`,
-    );
-  }
-}
-
-export function warnUnsupported(queue: string, name: string): void {
-  warnOnce(
-    `the option \`${name}\` of queue ${JSON.stringify(queue)} has no effect: it needs Quorate members, and a finalized store`,
-  );
-}
-
 /** Converts an option unless it is absent. */
-export type OptionReader = <Given, Value>(
+export function ifGiven<Given, Value>(
   name: string,
-  given: Given | undefined,
+  given: Given | null | undefined,
   convert: (name: string, given: Given) => Value,
-) => Value | undefined;
-
-export const strictly: OptionReader = (name, given, convert) =>
-  given === undefined || given === null ? undefined : convert(name, given);
-
-/** For options that an earlier release ignored: a program that passed an invalid value keeps working. */
-export function lenientReader(owner: string, kind: 'queue' | 'schedule' = 'queue'): OptionReader {
-  return (name, given, convert) => {
-    try {
-      return strictly(name, given, convert);
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      // Leave the value out of the warning: it may differ on every push, and each text is logged
-      // once.
-      const text = `invalid option \`${name}\` of ${kind} ${JSON.stringify(owner)} is ignored: it must be ${(convert as unknown) === keepOf ? 'true or false' : expected[name]}`;
-      warnOnce(text);
-      return undefined;
-    }
-  };
+): Value | undefined {
+  return given === undefined || given === null ? undefined : convert(name, given);
 }
-
-const expected: Readonly<Record<string, string>> = {
-  id: 'a string of 1 to 1,024 bytes',
-  group: 'a string of 1 to 1,024 bytes',
-  priority: `an integer from -${priorityMax} to ${priorityMax}`,
-  runAt: 'a valid Date or a time in milliseconds',
-  ifExists: 'ignore, replace, replace-finished or throw',
-  name: `a string of 1 to ${itemNameLengthMax} characters`,
-  retryMs: 'a number from 0',
-  backoff: 'fixed or exponential',
-  keys: 'new or same, and come with `from`',
-  timeoutMs: 'a number from 1, or Infinity',
-  pushIds: 'payload or position',
-  crashes: 'an integer from 0, or Infinity',
-  version: `an integer from 0 to ${versionMax}`,
-  versionTimeoutMs: 'a number from 0, or Infinity',
-  schedules: 'true or false',
-  onStarted: 'a function',
-  onCompleted: 'a function',
-  onAttemptFailed: 'a function',
-  attempts: 'an integer from 1, or Infinity',
-  onFailed: 'a function',
-  onCancelled: 'a function',
-  jitter: 'a number from 0 to 1',
-  abandonAfterMs: 'a number from 0, or Infinity',
-  drainMs: 'a number from 0, or Infinity',
-  concurrency: 'an integer from 1, or Infinity',
-  groupConcurrency: 'an integer from 1, or Infinity',
-  rateLimit: '{ points, perMs }, both 1 or more, or Infinity',
-  keepCompleted: '{ count, ageMs, bytes }, each 0 or more',
-  keepFailed: '{ count, ageMs, bytes }, each 0 or more',
-};
 
 /** JavaScript callers often pass a database id: a number, a bigint or a MongoDB ObjectId. */
 export function idText(id: string): string {
@@ -314,28 +215,18 @@ export function idText(id: string): string {
   return typeof toHexString === 'function' ? toHexString.call(given) : id;
 }
 
-export const nameOf = (_: string, name: string): string => wireName(idText(name));
-
-/** Environment variables are strings. */
-export function numberOf<Given extends number | undefined>(given: Given): Given | number {
-  const isNumeric = typeof given === 'string' && /^\s*(-?\d+(\.\d+)?|Infinity)\s*$/.test(given);
-  return isNumeric ? Number(given) : given;
+export function readId(name: string, given: unknown): unknown {
+  return readValue(name, idText(given as string), 'id');
 }
 
-function numbersOf(given: Retention): Retention {
-  if (typeof given !== 'object' || !Object.values(given).some((each) => typeof each === 'string'))
-    return given;
-  return Object.fromEntries(Object.entries(given).map(([name, each]) => [name, numberOf(each)]));
-}
+export const nameOf = (_: string, name: string): string => wireName(name);
 
-export function priorityOf(name: string, given: number): number {
-  const priority = numberOf(given);
+export function priorityOf(name: string, priority: number): number {
   checkInteger(name, priority, -priorityMax, priorityMax);
   return priority;
 }
 
-export function durationOf(name: string, given: number): number {
-  const durationMs = numberOf(given);
+export function durationOf(name: string, durationMs: number): number {
   checkNumber(name, durationMs);
   return durationMs;
 }
@@ -343,101 +234,64 @@ export function durationOf(name: string, given: number): number {
 /** An ISO string needs its offset, or it would depend on the time zone. */
 const isoTime = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
-/** Milliseconds since 1970. */
-export function timeOf(name: string, given: Date | number, nowMs: number): number {
-  const value: unknown = typeof given === 'object' ? given.valueOf?.() : numberOf(given);
-  const timeMs = typeof value === 'string' && isoTime.test(value) ? Date.parse(value) : value;
+/** Returns milliseconds since 1970. */
+export function readTime(name: string, given: unknown): number | undefined {
+  if (given === null) return undefined;
+  const value: unknown = typeof given === 'object' ? given?.valueOf?.() : given;
+  const isText = typeof value === 'string' && value.trim() !== '';
+  const timeMs = isText ? (isoTime.test(value) ? Date.parse(value) : Number(value)) : value;
   if (typeof timeMs !== 'number' || Number.isNaN(timeMs))
-    throw wrongValue(name, given, expected.runAt!);
-  if (timeMs - nowMs <= durationMsMax) return timeMs;
+    throw wrongValue(
+      name,
+      given,
+      'a valid Date, a time in milliseconds, or ISO text with an offset',
+    );
+  return timeMs;
+}
+
+export function timeOf(given: Date | number, nowMs: number): number {
+  if (Number(given) - nowMs <= durationMsMax) return Number(given);
   // A date such as 9999-12-31 means never. Ignoring it would run the item now.
   warnOnce('an item is delayed by the maximum of 100 years: check that `runAt` is in milliseconds');
   return nowMs + durationMsMax;
 }
 
-/** Undefined stands for the default. */
-export function ifExistsOf(name: string, given: string): Push['ifExists'] {
-  if (given === 'replace-finished' || given === 'replace' || given === 'throw') return given;
-  if (given === 'ignore') return undefined;
-  throw wrongValue(name, given, expected.ifExists!);
-}
-
-function versionOf(name: string, given: number): number {
-  const version = numberOf(given);
-  checkInteger(name, version, 0, versionMax);
-  return version;
-}
-
-export function crashesOf(name: string, given: number): number {
-  const crashes = numberOf(given);
+export function crashesOf(name: string, crashes: number): number {
   if (crashes !== Number.POSITIVE_INFINITY) checkInteger(name, crashes, 0);
   return wireCount(crashes);
 }
 
-export function backoffOf(name: string, given: string): 'fixed' | 'exponential' {
-  if (backoffShape(given)) return given;
-  throw wrongValue(name, given, expected.backoff!);
-}
-
-/** Only a retry `from` a step repeats succeeded ones, so any other would ignore the choice. */
-export function keyChoiceOf(name: string, given: string, from: string | undefined): 'new' | 'same' {
-  const isChoice = given === 'new' || given === 'same';
-  if (isChoice && from !== undefined) return given;
-  throw wrongValue(name, given, expected.keys!);
-}
-
-export function pushIdsOf(name: string, given: string): PushIds {
-  if (given === 'payload' || given === 'position') return given;
-  throw wrongValue(name, given, expected.pushIds!);
-}
-
 export function itemNameOf(name: string, given: string): string {
   if (given !== '' && traitFields.name(given)) return given;
-  throw wrongValue(name, given, expected.name!);
+  throw wrongValue(name, given, `a string of 1 to ${itemNameLengthMax} characters`);
 }
 
-export function retryMsOf(_: string, given: number): number {
-  checkRetryMs(numberOf(given));
-  return wireDuration(numberOf(given));
+export function retryMsOf(_: string, retryMs: number): number {
+  checkRetryMs(retryMs);
+  return wireDuration(retryMs);
 }
 
 /** Undefined stands for the queue's retention. */
-export function keepOf(name: string, given: boolean): false | undefined {
-  return flagOf(name, given) ? undefined : false;
+export function keepOf(isKept: boolean | undefined): false | undefined {
+  return isKept === false ? false : undefined;
 }
 
-export function flagOf(name: string, given: boolean): boolean {
-  if (typeof given !== 'boolean') throw wrongValue(name, given, 'true or false');
-  return given;
-}
-
-export function functionOf<Given>(name: string, given: Given): Given {
-  if (typeof given === 'function') return given;
-  throw wrongValue(name, given, 'a function');
-}
-
-function shareOf(name: string, given: number): number {
-  const share = numberOf(given);
-  checkNumber(name, share, { max: 1 });
-  return share;
-}
-
-export function limitOf(name: string, given: number): number {
-  const limit = numberOf(given);
+export function limitOf(name: string, limit: number): number {
   if (limit !== Number.POSITIVE_INFINITY) checkInteger(name, limit, 1);
   return wireCount(limit);
 }
 
-/** `max` and `duration` are BullMQ's names. */
-type Rate = { readonly [Name in 'points' | 'perMs' | 'max' | 'duration']?: number };
+/** Infinity lifts the limit. `max` and `duration` are BullMQ's names. */
+function readRate(name: string, given: unknown): QueueOptions['rateLimit'] {
+  if (given === null) return undefined;
+  if (given === Infinity || given === 'Infinity') return { points: Infinity, perMs: 1 };
+  const rate = readOptions(given as Record<string, number>, rateNames, name);
+  return { points: rate.points ?? rate.max ?? 0, perMs: rate.perMs ?? rate.duration ?? 0 };
+}
 
-function rateOf(name: string, given: Rate | number): QueueSettings['rateLimit'] {
-  if (numberOf(given as number) === Number.POSITIVE_INFINITY)
-    return { points: Number.MAX_SAFE_INTEGER, perMs: 1 };
-  warnUnknownFields(`\`${name}\``, given, ['points', 'perMs', 'max', 'duration']);
-  const { max = 0, duration = 0, points = max, perMs = duration } = given as Rate;
-  checkNumber(name, numberOf(perMs), { min: 1 });
-  return { points: limitOf(name, points), perMs: wireDuration(numberOf(perMs)) };
+function rateOf(name: string, { points, perMs }: Required<QueueOptions>['rateLimit']) {
+  checkNumber(`${name}.perMs`, perMs, { min: 1 });
+  return { points: limitOf(`${name}.points`, points), perMs: wireDuration(perMs) };
 }
 
 /** Names a queue's option in a message. */

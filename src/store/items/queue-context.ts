@@ -1,7 +1,6 @@
 /** What the parts of one queue object share. */
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import { hasCode } from '../backends/calls/failures.ts';
 import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { optionOf, type QueueConfig } from './options.ts';
@@ -20,11 +19,6 @@ export interface QueueContext<Value = unknown> extends QueueConfig {
   /** The queue's name, escaped and encoded as it appears in commands. */
   readonly queue: ByteString;
   readonly format: Format<Value, never>;
-}
-
-/** Whether to drop an option that the backend lacks, with a warning. */
-export function mayIgnore(core: Core, error: unknown): boolean {
-  return hasCode(error, 'native-store-required') && !core.isStrict;
 }
 
 /** The whole policy, as far as the cluster can store it. */

@@ -1,8 +1,7 @@
 /** A conditional write of one key. Values are compared here, and revisions in the store. */
 
-import { checkOptions, warnUnknownFields } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
-import { warnOnce } from '../../base/warnings.ts';
 import { write } from '../../primitives/keys.ts';
 import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
@@ -10,7 +9,7 @@ import { type CallOptions, fenceOf } from '../runtime/options.ts';
 import { encodeCounted } from './formats.ts';
 import { sameKindCopy } from './own-bytes.ts';
 import type { Parted } from './part.ts';
-import { lifetimeBounds, type PutOptions, putOf, putOptionNames } from './put-options.ts';
+import { lifetimeNames, type PutOptions, putOf, putOptionNames } from './put-options.ts';
 import { sameValue } from './same-value.ts';
 
 /**
@@ -30,20 +29,7 @@ interface Keys<Value, Given> extends Parted<Value, Given> {
   entry(key: Key, options: CallOptions): Promise<{ value: Value; revision: number } | undefined>;
 }
 
-const changeNames = ['expected', 'revision', 'value', 'ttlMs'];
-
-/** Releases up to 0.5 ignored a `ttlMs` beside the value, so an invalid one only warns. */
-function lifetimeOf(given: unknown, options: PutOptions): PutOptions {
-  if (given === undefined || given === null || options.ttlMs !== undefined) return options;
-  const ttlMs = typeof given === 'string' ? Number(given) : given;
-  const { min, max } = lifetimeBounds;
-  if (typeof ttlMs === 'number' && ttlMs >= min && ttlMs <= max)
-    return { ttlMs, keepMs: options.keepMs };
-  warnOnce(
-    `invalid \`ttlMs\` of compareAndSet() is ignored: it must be a number from ${min} to ${max}`,
-  );
-  return options;
-}
+const changeNames = { expected: true, revision: true, value: true, ...lifetimeNames };
 
 /** Returns whether the key was in the expected state, and so was written. */
 export async function compareAndSet<Value, Given>(
@@ -53,8 +39,8 @@ export async function compareAndSet<Value, Given>(
   change: CompareAndSet<Value, Given>,
   options: PutOptions,
 ): Promise<boolean> {
-  checkOptions(options, putOptionNames, core.isStrict);
-  warnUnknownFields('the second argument of compareAndSet()', change, changeNames);
+  options = readOptions(options, putOptionNames);
+  change = readOptions(change, changeNames);
   const { ranges, format } = keys.part();
   const at = ranges.written(key);
   const { value } = change;
@@ -67,7 +53,7 @@ export async function compareAndSet<Value, Given>(
     const expected = given instanceof Uint8Array ? sameKindCopy(given) : given;
     const bytes = value === undefined ? undefined : await encodeCounted(format, value, hold);
     const changes =
-      bytes === undefined ? { deletes: [at] } : putOf(at, lifetimeOf(change.ttlMs, options));
+      bytes === undefined ? { deletes: [at] } : putOf(at, { ttlMs: change.ttlMs, ...options });
     const endsMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
     const limits = (): CallOptions => ({
       signal: options.signal,

@@ -5,7 +5,7 @@
 
 import { checkNumber } from '../../base/check-number.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
-import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions, readSelection } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
@@ -81,9 +81,9 @@ export interface WatchOptions extends KeyRange {
 const entriesOptionNames: NamesOf<EntriesOptions> = {
   ...callOptionNames,
   ...keyRangeNames,
-  limit: true,
-  reverse: true,
-  revision: true,
+  limit: 'number',
+  reverse: 'boolean',
+  revision: 'number',
 };
 const watchOptionNames: NamesOf<WatchOptions> = {
   ...keyRangeNames,
@@ -124,7 +124,7 @@ export class Keyspace<Value, Given = Value> {
   /** Returns the value, or undefined if the key does not exist. */
   get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
     return this.#core.startCall('plain', () => {
-      checkOptions(options, callOptionNames, this.#core.isStrict);
+      options = readOptions(options, callOptionNames);
       const at = this.#ranges.wireKey(key);
       if (needsRange(at)) return this.entry(key, options).then((entry) => entry?.value);
       return readKey(this.#core, at, this.#format, options);
@@ -133,7 +133,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** The value with its revisions, or undefined if the key does not exist. */
   async entry(key: Key, options: CallOptions = {}): Promise<Entry<Value> | undefined> {
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     const at = this.#ranges.wireKey(key);
     if (needsRange(at)) {
       const [found] = (await this.#core.client.range(rangeRequest(toBytes(at)), options)).kvs;
@@ -152,7 +152,7 @@ export class Keyspace<Value, Given = Value> {
   /** Writes a key. @returns the revision of the write */
   put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
     return this.#core.startCall('value', () => {
-      checkOptions(options, putOptionNames, this.#core.isStrict);
+      options = readOptions(options, putOptionNames);
       const at = this.#ranges.written(key);
       const changes = putOf(at, options);
       const holding = fenceOf(options.holding);
@@ -168,7 +168,7 @@ export class Keyspace<Value, Given = Value> {
   /** Deletes a key. It also works in a full store. @returns whether the key existed */
   delete(key: Key, options: WriteOptions = {}): Promise<boolean> {
     return this.#core.startCall('plain', () => {
-      checkOptions(options, writeOptionNames, this.#core.isStrict);
+      options = readOptions(options, writeOptionNames);
       const at = this.#ranges.written(key);
       const args = { changes: { deletes: [at] }, exists: at, holding: fenceOf(options.holding) };
       return this.#core.executor.runFor('value', write, args, options);
@@ -181,7 +181,7 @@ export class Keyspace<Value, Given = Value> {
    */
   async deleteAll(options: KeyRange & WriteOptions = {}): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptionsStrictly(options, { ...keyRangeNames, ...writeOptionNames });
+    options = readSelection(options, keyRangeNames, writeOptionNames);
     const { client, executor } = this.#core;
     const holding = fenceOf(options.holding);
     let deletedSome = false;
@@ -260,7 +260,7 @@ export class Keyspace<Value, Given = Value> {
     options: WriteOptions = {},
   ): Promise<Result> {
     return this.#core.startOperation('transaction', () => {
-      checkOptions(options, writeOptionNames, this.#core.isStrict);
+      options = readOptions(options, writeOptionNames);
       return transact(this.#core, this.part(), work, options);
     });
   }
@@ -277,7 +277,7 @@ export class Keyspace<Value, Given = Value> {
    * ```
    */
   async *entries(options: EntriesOptions = {}): AsyncGenerator<Entry<Value>, void> {
-    checkOptions(options, entriesOptionNames, this.#core.isStrict);
+    options = readOptions(options, entriesOptionNames);
     const { limit = Number.POSITIVE_INFINITY, reverse = false } = options;
     checkNumber('limit', limit);
     checkRevision(options.revision);
@@ -330,7 +330,7 @@ export class Keyspace<Value, Given = Value> {
    * ```
    */
   watch(options: WatchOptions = {}): AsyncIterableIterator<Change<Value>> {
-    checkOptions(options, watchOptionNames, this.#core.isStrict);
+    options = readOptions(options, watchOptionNames);
     checkRevision(options.after);
     const { signal, after } = options;
     const range = this.#ranges.range(options);

@@ -5,7 +5,7 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
@@ -68,8 +68,8 @@ export class Setting<Value, Given = Value> {
   ): Promise<Setting<Value, Given>> {
     const key = namedKey('setting', name);
     const known = formatOf(format);
-    checkOptions(options ?? {}, settingOptionNames, core.isStrict);
-    if (!has(options ?? {}, 'initial')) {
+    options = readOptions(options ?? {}, settingOptionNames);
+    if (!has(options, 'initial')) {
       throw new QuorateError('invalid-config', `the setting ${name} needs an \`initial\` value`);
     }
     const setting = new Setting(core, key, known, options.initial);
@@ -87,7 +87,7 @@ export class Setting<Value, Given = Value> {
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   set(value: Given, options: WriteOptions = {}): Promise<void> {
     return this.#core.startCall('value', () => {
-      checkOptions(options, writeOptionNames, this.#core.isStrict);
+      options = readOptions(options, writeOptionNames);
       return whenEncoded(encodeValue(this.#format, value), (bytes) => this.#write(bytes, options));
     });
   }

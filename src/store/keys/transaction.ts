@@ -114,11 +114,9 @@ export async function transact<Value, Given, Result>(
   core: Core,
   part: Part<Value, Given>,
   work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
-  { signal, timeoutMs: givenMs, holding: fence }: WriteOptions,
+  { signal, timeoutMs, holding: fence }: WriteOptions,
   completion?: true,
 ): Promise<Result> {
-  // As in release 0.2, `null` selects the default.
-  const timeoutMs = givenMs ?? undefined;
   const holding = fenceOf(fence);
   const deadline = new Deadline(core.client, { signal, timeoutMs });
   const { clock, client } = core;

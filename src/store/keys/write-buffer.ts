@@ -1,11 +1,9 @@
 /** Collects the writes of a handler or transaction, and enforces the size limits call by call. */
 
-import { durationMsMax, wholeSeconds } from '../../base/check-number.ts';
+import { wholeSeconds } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
-import { readOptions } from '../../base/lenient-options.ts';
-import { warnOnce } from '../../base/warnings.ts';
+import { readOptions } from '../../base/known-options.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
@@ -20,6 +18,7 @@ import { DerivedIds, type Origin } from './derived-ids.ts';
 import { encodeValue, text } from './formats.ts';
 import type { ItemOptions } from './item-options.ts';
 import type { Part, Parted } from './part.ts';
+import { lifetimeNames } from './put-options.ts';
 import { Ranges } from './ranges.ts';
 
 type Encoding = Uint8Array | Promise<Uint8Array>;
@@ -94,7 +93,6 @@ export interface EncodedWrites {
 }
 
 const rootPart = { ranges: new Ranges({ prefix: new Uint8Array(0), own: false }), format: text };
-const lifetimeNames = { ttlMs: true };
 /** Space for the command that wraps the writes. */
 const envelopeBytes = 2_048;
 
@@ -146,9 +144,10 @@ export class WriteBuffer {
 
   view<Given>({ ranges, format }: Part<unknown, Given>): Writes<Given> {
     return {
-      put: (key, value, options) => {
+      put: (key, value, options = {}) => {
         // Check these first: nothing would handle the rejection of an asynchronous format.
-        const [at, ttlMs] = [ranges.written(key), this.#ttlOf(options)];
+        const at = ranges.written(key);
+        const ttlMs = wholeSeconds(readOptions(options, lifetimeNames).ttlMs);
         if (this.#hold?.error === undefined) this.#set(at, encodeValue(format, value), ttlMs);
       },
       delete: (key) => this.#set(ranges.written(key), undefined),
@@ -225,21 +224,6 @@ export class WriteBuffer {
     if (this.origin === undefined) return prepared;
     this.#ids ??= new DerivedIds();
     return this.#ids.apply(this.origin(), prepared, value);
-  }
-
-  /** Releases up to 0.3 ignored any third argument, so an invalid one only warns. */
-  #ttlOf(options: LifetimeOptions | undefined): number | undefined {
-    if (typeof options !== 'object' || options === null) return undefined;
-    const { isStrict } = this.#core;
-    if (isStrict) checkOptions(options, lifetimeNames, true);
-    const { ttlMs } = readOptions(options, lifetimeNames);
-    if (ttlMs === undefined || ttlMs === null) return undefined;
-    if (ttlMs >= 1 && ttlMs <= durationMsMax) return wholeSeconds(Number(ttlMs));
-    if (isStrict) throw wrongValue('ttlMs', ttlMs, `a number from 1 to ${durationMsMax}`);
-    warnOnce(
-      `invalid option \`ttlMs\` of a put is ignored: it must be a number from 1 to ${durationMsMax}`,
-    );
-    return undefined;
   }
 
   #set(key: ByteString, value: Encoding | undefined, ttlMs?: number): void {

@@ -2,7 +2,7 @@
 
 import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import { aborted, storeClosed } from '../backends/calls/deadline.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
@@ -37,7 +37,11 @@ export interface Invalidation {
   readonly tags?: readonly string[] | undefined;
 }
 
-const optionNames: NamesOf<CacheOptions> = { ttlMs: true, staleMs: true, bytesMax: true };
+const optionNames: NamesOf<CacheOptions> = {
+  ttlMs: 'number',
+  staleMs: 'number',
+  bytesMax: 'number',
+};
 const getOptionNames: NamesOf<GetOrSetOptions> = { tags: 'list', signal: 'signal' };
 const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
 
@@ -70,7 +74,7 @@ export class Cache<Value, Given = Value> {
     options: GetOrSetOptions = noOptions,
   ): Promise<Value> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, getOptionNames, this.#core.isStrict);
+    options = readOptions(options, getOptionNames);
     if (typeof key !== 'string') throw wrongValue('the key', key, 'a string');
     if (typeof load !== 'function') throw wrongValue('the loader', load, 'a function');
     const tags = textsOf('a tag', options.tags);
@@ -94,8 +98,8 @@ export class Cache<Value, Given = Value> {
   async invalidate(which: Invalidation, options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     // An ignored `key` or `tag` would leave stale values.
-    checkOptions(which, invalidationNames, true);
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    which = readOptions(which, invalidationNames);
+    options = readOptions(options, callOptionNames);
     const keys = textsOf('a key', which.keys);
     const tags = textsOf('a tag', which.tags);
     if (keys.length + tags.length > 0) await this.#values.invalidate({ keys, tags }, options);
@@ -104,7 +108,7 @@ export class Cache<Value, Given = Value> {
   /** Like `invalidate()`, for all values. */
   async clear(options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     await this.#values.invalidate(undefined, options);
   }
 }
@@ -116,7 +120,7 @@ function textsOf(name: string, texts: readonly string[] | undefined): readonly s
 }
 
 function valuesOf(core: Core, name: string, options: CacheOptions): CachedValues {
-  checkOptions(options, optionNames, core.isStrict);
+  options = readOptions(options, optionNames);
   const { ttlMs, staleMs, bytesMax = bytesMaxDefault } = options;
   checkGiven({ ttlMs });
   checkNumber('ttlMs', ttlMs, { min: 1, max: durationMsMax });

@@ -2,7 +2,7 @@
 
 import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { quotable } from '../../base/quoting.ts';
 import { storeClosed } from '../backends/calls/deadline.ts';
 import { wireName } from '../backends/key-layout.ts';
@@ -41,13 +41,13 @@ export interface TakeOptions {
 
 /** @internal */
 export const tuningNames: NamesOf<LimiterTuning> = {
-  slack: true,
-  waitMs: true,
+  slack: 'number',
+  waitMs: 'number',
   whenLate: ['allow', 'deny'],
-  keysMax: true,
+  keysMax: 'number',
 };
-const optionNames: NamesOf<LimiterOptions> = { points: true, perMs: true, ...tuningNames };
-const takeOptionNames: NamesOf<TakeOptions> = { cost: true };
+const optionNames: NamesOf<LimiterOptions> = { points: 'number', perMs: 'number', ...tuningNames };
+const takeOptionNames: NamesOf<TakeOptions> = { cost: 'number' };
 /** The capacity of a `Map`. */
 const keysLimit = 2 ** 24;
 
@@ -73,7 +73,7 @@ export class Limiter {
   /** Use `Store.limiter`. */
   constructor(core: Core, name: string, options: LimiterOptions) {
     wireName(name);
-    checkOptions(options, optionNames, core.isStrict);
+    options = readOptions(options, optionNames);
     const { points, perMs, slack = points / 10, waitMs = 250, keysMax = 100_000 } = options;
     checkGiven({ points, perMs });
     checkNumber('points', points);
@@ -101,7 +101,7 @@ export class Limiter {
    */
   async take(key: string, options: TakeOptions = noOptions): Promise<LimitAnswer> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, takeOptionNames, this.#core.isStrict);
+    options = readOptions(options, takeOptionNames);
     const { cost = 1 } = options;
     if (!Number.isFinite(cost) || cost < 0) {
       const text = `a limiter needs a finite cost of 0 or more, not ${quotable(String(cost))}: use limit() for refunds`;

@@ -3,7 +3,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { after } from '../../ports/sleep.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
@@ -56,7 +56,7 @@ async function hold(
   options: LockHandleOptions,
   { onHeld, onTooLate }: HandleReceiver,
 ): Promise<void> {
-  checkOptionsStrictly(options, { ...semaphoreOptionNames, holdMs: 'number' });
+  options = readOptions(options, { ...semaphoreOptionNames, holdMs: 'number' });
   const holdMs = options.holdMs ?? Number.POSITIVE_INFINITY;
   checkNumber('holdMs', holdMs, { min: 1 });
   const keys = lockKeysOf(names);

@@ -2,7 +2,7 @@
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { checkWork, isClosingError } from '../runtime/task-tracker.ts';
@@ -36,7 +36,7 @@ export function lead<Result>(
   options: { readonly signal?: AbortSignal | undefined },
 ): Promise<Result> {
   return core.tasks.run(async () => {
-    checkOptions(options, { signal: 'signal' }, core.isStrict);
+    options = readOptions(options, { signal: 'signal' });
     checkWork(work);
     const key = namedKey('lead', name);
     const { tasks, phase } = core;

@@ -3,7 +3,7 @@
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { checkInteger, checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { type ByteString, fromText, toText } from '../../primitives/byte-string.ts';
 import { acquireLock, contenderKey, releaseLock } from '../../primitives/lock.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
@@ -49,7 +49,7 @@ export interface SemaphoreOptions extends LockOptions {
 export const lockOptionNames: NamesOf<LockOptions> = { signal: 'signal', waitMs: 'number' };
 export const semaphoreOptionNames: NamesOf<SemaphoreOptions> = {
   ...lockOptionNames,
-  permits: true,
+  permits: 'number',
 };
 
 /** A lock that is held until it is released. */
@@ -94,7 +94,7 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release'>, Resul
   options: SemaphoreOptions,
 ): Promise<Result> {
   return runLockTask(core, 'lock', async () => {
-    checkOptions(options, semaphoreOptionNames, core.isStrict);
+    options = readOptions(options, semaphoreOptionNames);
     checkWork(work);
     const held = await traceLockWait(key, take);
     let result: Result;

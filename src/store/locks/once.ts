@@ -6,7 +6,7 @@
 import { checkNumber, durationMsMax, wholeSeconds } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
@@ -46,7 +46,7 @@ export interface OnceOptions extends LockOptions {
   readonly keepMs?: number | undefined;
 }
 
-const onceOptionNames: NamesOf<OnceOptions> = { ...lockOptionNames, keepMs: true };
+const onceOptionNames: NamesOf<OnceOptions> = { ...lockOptionNames, keepMs: 'number' };
 
 /** The stored record, whose layout must stay compatible. */
 interface Done {
@@ -70,7 +70,7 @@ export function once<Result>(
   options: OnceOptions,
 ): Promise<Result> {
   return runLockTask(core, 'once', async () => {
-    checkOptions(options, onceOptionNames, core.isStrict);
+    options = readOptions(options, onceOptionNames);
     checkWork(work);
     const { signal, waitMs, keepMs } = options;
     const key = namedKey('once', name);

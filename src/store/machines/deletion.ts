@@ -4,7 +4,7 @@
  * watch delivers whole revisions, and a large one would break its connection.
  */
 import { joinBytes } from '../../base/join-bytes.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
@@ -32,7 +32,7 @@ export async function deleteMachine(
   name: string,
   options: WriteOptions,
 ): Promise<void> {
-  checkOptions(options, writeOptionNames, true);
+  options = readOptions(options, writeOptionNames);
   const prefix = prefixOf(name);
   const holding = fenceOf(options.holding);
   const limits = { signal: options.signal, timeoutMs: options.timeoutMs ?? undefined };

@@ -2,7 +2,7 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { callsFor } from '../../machine/call-wire.ts';
 import type { CommandCalls, InputOf, OutputOf, QueryCalls } from '../../machine/calls.ts';
@@ -83,7 +83,7 @@ export type LiveCalls<Queries> = {
 const liveOptionNames: NamesOf<LiveOptions> = { signal: 'signal' };
 const commandOptionNames: NamesOf<StoreCommandOptions> = {
   ...writeOptionNames,
-  idempotencyKey: true,
+  idempotencyKey: 'text',
   idempotencyTtlMs: 'number',
 };
 const queryOptionNames: NamesOf<StoreQueryOptions> = {
@@ -165,7 +165,7 @@ export class StoreMachine<
     definition: Definition,
     options: CallOptions,
   ): Promise<StoreMachine<Definition>> {
-    checkOptions(options, callOptionNames, true);
+    options = readOptions(options, callOptionNames);
     const prefix = prefixOf(name);
     checkDefinition(definition);
     const deadline = new Deadline(core.client, {
@@ -275,7 +275,7 @@ export class StoreMachine<
     given: unknown,
     options: Omit<StoreCommandOptions, 'signal'> & Limits,
   ): Promise<unknown> {
-    checkOptions(options, commandOptionNames, true);
+    options = readOptions(options, commandOptionNames);
     const key = IdempotencyKey.of(command.name, options);
     const isOpening = command.run === this.#state.storeInitialValues;
     if (key === undefined && !isOpening) warnIfReplayed(this.#core, command.name);
@@ -316,7 +316,7 @@ export class StoreMachine<
   }
 
   async #query(query: Query, input: unknown, options: StoreQueryOptions): Promise<unknown> {
-    checkOptions(options, queryOptionNames, true);
+    options = readOptions(options, queryOptionNames);
     const { follower } = this.#open;
     const { clock, client } = this.#core;
     const { signal, timeoutMs = client.timeoutMs } = limitsOfCall(options);
@@ -331,7 +331,7 @@ export class StoreMachine<
   }
 
   #live(name: string, query: Query, given: unknown, options: LiveOptions): AsyncIterable<unknown> {
-    checkOptions(options, liveOptionNames, true);
+    options = readOptions(options, liveOptionNames);
     if (this.#core.guard.isInCommand) throw this.#core.guard.fail();
     const { live } = this.#open;
     const input = encodeValue(given);

@@ -1,9 +1,9 @@
 /** A worker's number of slots, which may follow a live setting. */
 
 import { checkNumber } from '../../base/check-number.ts';
+import { readNumber } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { numberOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
 /** A number that can change while a worker runs, such as a `Setting`. */
@@ -21,13 +21,13 @@ export function concurrencyOf(
   given: number | LiveConcurrency,
 ): LiveConcurrency {
   if (!isLive(given)) {
-    checkNumber('concurrency', given, { min: 1, max: concurrencyMax });
-    return { value: Math.floor(given), onChange: () => () => {} };
+    const slots = readNumber('concurrency', given);
+    checkNumber('concurrency', slots, { min: 1, max: concurrencyMax });
+    return { value: Math.floor(slots), onChange: () => () => {} };
   }
   const read = (): number => {
-    const slots = numberOf(given.value);
-    if (slots !== 0)
-      checkNumber('concurrency', slots ?? Number.NaN, { min: 1, max: concurrencyMax });
+    const slots = readNumber('concurrency', given.value);
+    if (slots !== 0) checkNumber('concurrency', slots, { min: 1, max: concurrencyMax });
     return Math.floor(slots);
   };
   const update = (): void => {

@@ -3,7 +3,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import { stepResultSizeMax } from '../../primitives/workflow/journal.ts';
 import { escaped, wireName } from '../backends/key-layout.ts';
-import { idText, nameOf, strictly } from '../items/options.ts';
+import { idText, ifGiven, nameOf } from '../items/options.ts';
 import { jsonText } from '../keys/formats.ts';
 import type { EventOptions } from '../keys/write-buffer.ts';
 
@@ -21,6 +21,6 @@ export function describeEvent(
       `event "${name}" has ${value.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and send the key`,
     );
   }
-  const idempotencyKey = strictly('idempotencyKey', options.idempotencyKey, nameOf);
+  const idempotencyKey = ifGiven('idempotencyKey', options.idempotencyKey, nameOf);
   return { queue, id: wireName(idText(id)), name, value, idempotencyKey };
 }

@@ -9,9 +9,7 @@ import { type HookState, noticeQueueOf } from '../../primitives/queue/notices.ts
 import { decodeRecord } from '../../primitives/records/record-codec.ts';
 import { name as isName } from '../../primitives/shape.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
-import { hasCode } from '../backends/calls/failures.ts';
 import type { ItemRun } from '../items/item-run.ts';
-import { functionOf, type OptionReader, warnUnsupported } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { bytes } from '../keys/formats.ts';
 import { itemInfo } from './item-info.ts';
@@ -22,7 +20,6 @@ export interface Hook<Value> {
   readonly name: string;
   readonly state: HookState;
   readonly run: ItemHook<Value>;
-  isSubscribed?: boolean;
 }
 
 /**
@@ -31,27 +28,17 @@ export interface Hook<Value> {
  */
 const retries = { attempts: 20, retryMs: 1_000 };
 const visibilityMsMin = 30_000;
-const resubscribeMs = 10_000;
 
-export function hooksOf<Value>(
-  options: QueueWorkOptions<Value>,
-  read: OptionReader,
-): Hook<Value>[] {
-  const onFailed = read('onFailed', options.onFailed, functionOf);
-  const onCancelled = read('onCancelled', options.onCancelled, functionOf);
+export function hooksOf<Value>({ onFailed, onCancelled }: QueueWorkOptions<Value>): Hook<Value>[] {
   const hooks: Hook<Value>[] = [];
   if (onFailed) hooks.push({ name: 'onFailed', state: 'failed', run: onFailed });
   if (onCancelled) hooks.push({ name: 'onCancelled', state: 'cancelled', run: onCancelled });
   return hooks;
 }
 
-/**
- * Makes the cluster record the items that the hook must run for. If the cluster does not support
- * that yet, it only warns, so that the worker still starts.
- * @throws QuorateError `native-store-required` with `strict`
- */
+/** Makes the cluster record the items that the hook must run for. @throws QuorateError `native-store-required` */
 export async function subscribe<Value>(
-  { core, name, queue }: QueueContext,
+  { core, queue }: QueueContext,
   hook: Hook<Value>,
   limits: Limits,
 ): Promise<void> {
@@ -61,33 +48,11 @@ export async function subscribe<Value>(
       'invalid-name',
       'the name of this queue is too long for hooks: shorten it',
     );
-  try {
-    while (!(await core.executor.run(subscribeHook, { queue, state }, limits)).value);
-    hook.isSubscribed = true;
-  } catch (error) {
-    if (core.isStrict || !hasCode(error, 'native-store-required')) throw error;
-    warnUnsupported(name, hook.name);
-  }
+  while (!(await core.executor.run(subscribeHook, { queue, state }, limits)).value);
 }
 
-/** Waits until the cluster supports hooks, then runs this one, also for recently finished items. */
-export async function runHook<Value>(
-  context: QueueContext<Value>,
-  hook: Hook<Value>,
-  options: WorkerOptions,
-): Promise<void> {
-  const { client } = context.core;
-  const { quit } = options;
-  const task = { action: 'start a hook', fields: { queue: context.name }, signal: quit };
-  while (!hook.isSubscribed) {
-    await client.rest(resubscribeMs, quit);
-    if (quit.aborted) return;
-    await client.persist(task, () => subscribe(context, hook, { signal: quit }));
-  }
-  await hookWorker(context, hook, options).run();
-}
-
-function hookWorker<Value>(
+/** Runs the hook, also for recently finished items. */
+export function hookWorker<Value>(
   context: QueueContext<Value>,
   hook: Hook<Value>,
   options: WorkerOptions,

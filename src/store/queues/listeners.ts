@@ -1,15 +1,13 @@
 /** The listeners of `work()`. Nothing waits for them, and their errors change nothing. */
-import { functionOf, type OptionReader } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { AttemptInfo, Listeners, QueueWorkOptions } from './work-options.ts';
 
 export function listenersOf(
   { core, name: queue }: QueueContext,
   options: QueueWorkOptions,
-  read: OptionReader,
 ): Listeners {
   const guarded = (name: keyof Listeners) => {
-    const listener = read(name, options[name], functionOf);
+    const listener = options[name];
     if (listener === undefined) return undefined;
     return async (item: AttemptInfo, ...rest: unknown[]): Promise<void> => {
       try {

@@ -1,12 +1,12 @@
 /** `queue.list()`, which reads page by page. */
 
 import { checkNumber } from '../../base/check-number.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import { fromText, toText } from '../../primitives/byte-string.ts';
 import { type Described, listItems, type Page } from '../../primitives/queue/inspect.ts';
 import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
 import { entryOf, type RecordItem } from '../../primitives/queue/queue-state.ts';
-import { strictly } from '../items/options.ts';
+import { ifGiven } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
@@ -31,8 +31,8 @@ export interface ListedItem<Value> extends ItemInfo<Value> {
 const listOptionNames: NamesOf<ListOptions> = {
   ...callOptionNames,
   limit: 'number',
-  reverse: true,
-  after: true,
+  reverse: 'boolean',
+  after: 'text',
 };
 const pageItems = 100;
 
@@ -42,11 +42,11 @@ export async function* listOf<Value>(
   options: ListOptions,
 ): AsyncGenerator<ListedItem<Value>, void> {
   const { core, queue } = context;
-  checkOptions(options, listOptionNames, core.isStrict);
+  options = readOptions(options, listOptionNames);
   if (!itemStates.includes(state))
     throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
   checkNumber('limit', options.limit);
-  let cursor = strictly('after', options.after, (_, given) => positionOf(state, given));
+  let cursor = ifGiven('after', options.after, (_, given) => positionOf(state, given));
   const reverse = Boolean(options.reverse);
   let bound: ListBound | undefined;
   for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0;) {

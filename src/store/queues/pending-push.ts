@@ -4,9 +4,8 @@
  */
 import { write } from '../../primitives/keys.ts';
 import { pushItem } from '../../primitives/queue/push-item.ts';
-import { isConverted, lenientReader, type PushOptions, warnNotNative } from '../items/options.ts';
-import { describePush } from '../items/push-args.ts';
-import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
+import type { PushOptions } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Receiver } from '../runtime/calls.ts';
 import { fenceOf } from '../runtime/options.ts';
@@ -14,11 +13,10 @@ import type { Dependent, StoredSettings } from './stored-settings.ts';
 
 export class PendingPush implements Receiver<unknown>, Dependent {
   readonly #context: QueueContext;
-  #id: string;
-  #push: PreparedPush['push'];
-  #options: PushOptions;
+  readonly #id: string;
+  readonly #push: PreparedPush['push'];
+  readonly #options: PushOptions;
   #blobs: readonly Uint8Array[] | undefined;
-  #wasSent = false;
   #resolve!: (id: string) => void;
   #reject!: (error: unknown) => void;
 
@@ -41,7 +39,6 @@ export class PendingPush implements Receiver<unknown>, Dependent {
   }
 
   proceed(): void {
-    this.#wasSent = true;
     const { executor } = this.#context.core;
     const push = this.#push;
     const options = this.#options;
@@ -56,12 +53,7 @@ export class PendingPush implements Receiver<unknown>, Dependent {
   }
 
   reject(error: unknown): void {
-    try {
-      if (this.#wasSent && this.#dropUnsupported(error)) this.proceed();
-      else this.#reject(error);
-    } catch (thrown) {
-      this.#reject(thrown);
-    }
+    this.#reject(error);
   }
 
   #start(body: Uint8Array, settings: StoredSettings): Promise<string> {
@@ -74,25 +66,5 @@ export class PendingPush implements Receiver<unknown>, Dependent {
         this.#push,
       ]);
     });
-  }
-
-  /** Returns whether the push can be repeated without options that the backend lacks. */
-  #dropUnsupported(error: unknown): boolean {
-    const { core, name } = this.#context;
-    if (!mayIgnore(core, error)) return false;
-    const converted = ['id', 'group', 'priority'].filter((at) => isConverted(at, this.#options));
-    if (converted.length === 0) return false;
-    warnNotNative(name, converted);
-    const { signal, timeoutMs, holding } = this.#options;
-    const without = Object.fromEntries(converted.map((at) => [at, undefined]));
-    const plain = describePush(
-      this.#context,
-      { ...this.#options, ...without },
-      lenientReader(name),
-    );
-    this.#id = plain.id;
-    this.#push = plain.push;
-    this.#options = { signal, timeoutMs, holding };
-    return true;
   }
 }

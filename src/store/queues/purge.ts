@@ -1,5 +1,5 @@
 /** `queue.purge()`, which takes several commands. */
-import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
+import { readSelection, wrongValue } from '../../base/known-options.ts';
 import { sortable } from '../../primitives/byte-string.ts';
 import { trimNotices } from '../../primitives/queue/hooks.ts';
 import { queueStats } from '../../primitives/queue/inspect.ts';
@@ -14,7 +14,7 @@ import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options
 /** Options of `purge()`. */
 export interface PurgeOptions extends WriteOptions {
   /** Deletes only the items that have been in their state for at least this long. Default: all. */
-  readonly olderThanMs?: number | undefined;
+  readonly olderThanMs?: number;
 }
 
 /** Returns the number of deleted items. */
@@ -23,7 +23,7 @@ export async function purgeQueue(
   state: Exclude<ItemState, 'running'>,
   options: PurgeOptions,
 ): Promise<number> {
-  checkOptionsStrictly(options, { ...writeOptionNames, olderThanMs: true });
+  options = readSelection(options, { olderThanMs: 'number' }, writeOptionNames);
   if (!purgeableStates.includes(state))
     throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
   const holding = fenceOf(options.holding);
@@ -32,8 +32,7 @@ export async function purgeQueue(
   let until: string | undefined;
   let trim: Purged['trim'];
   if (olderThanMs !== undefined) {
-    // `null` must not count as 0, which would delete everything.
-    const ageMs = durationOf('olderThanMs', olderThanMs ?? Number.NaN);
+    const ageMs = durationOf('olderThanMs', olderThanMs);
     const { nowMs } = await executor.run(queueStats, queue, options);
     // An index entry starts with the time at which its item entered the state.
     until = sortable(Math.max(0, Math.floor(nowMs - ageMs) + 1));

@@ -3,7 +3,7 @@
  * its item, so they take effect exactly once.
  */
 
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { write } from '../../primitives/keys.ts';
 import { getItem } from '../../primitives/queue/inspect.ts';
@@ -23,17 +23,15 @@ import type { ItemRun, Jsonified } from '../items/item-run.ts';
 import {
   durationOf,
   idText,
+  ifGiven,
   itemOptionNames,
-  keyChoiceOf,
-  lenientReader,
-  type OptionReader,
   type PushOptions,
   pushOptionNames,
   type QueueOptions,
   queueConfigOf,
   type RetryOptions,
+  readId,
   type SendOptions,
-  strictly,
 } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
@@ -67,7 +65,7 @@ import { Schedules } from '../stored-schedules/schedules.ts';
 import { runSchedules } from '../stored-schedules/waker.ts';
 import { concurrencyOf } from './concurrency.ts';
 import { describeEvent } from './describe-event.ts';
-import { hooksOf, runHook, subscribe } from './hooks.ts';
+import { hooksOf, hookWorker, subscribe } from './hooks.ts';
 import type { ItemHandler } from './item-attempt.ts';
 import {
   type FailedItem,
@@ -96,7 +94,6 @@ export class Queue<Value, Given = Value> {
   readonly #context: QueueContext<Value>;
   readonly #format: Format<Value, Given>;
   readonly #settings: StoredSettings;
-  readonly #leniently: OptionReader;
   #schedules: Schedules<Value, Given> | undefined;
 
   /** Use `Store.queue`. */
@@ -107,8 +104,7 @@ export class Queue<Value, Given = Value> {
     options: QueueOptions,
     workflow?: QueueContext['workflow'],
   ) {
-    this.#leniently = core.isStrict ? strictly : lenientReader(name);
-    const config = queueConfigOf(options, this.#leniently, core.isStrict);
+    const config = queueConfigOf(options);
     this.name = name;
     this.#format = formatOf(format);
     const policy = workflow ? { ...config.policy, isWorkflow: true } : config.policy;
@@ -136,9 +132,9 @@ export class Queue<Value, Given = Value> {
   push(value: Given, options: PushOptions = noOptions): Promise<string> {
     return this.#context.core.startCall('value', () =>
       tracePush(this.name, () => {
-        checkOptions(options, pushOptionNames, this.#isStrict());
+        options = readOptions(options, pushOptionNames);
         const context = this.#context;
-        const described = describePush(context, options, this.#leniently);
+        const described = describePush(context, options);
         warnAboutRunningId(context, described.id, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
         return new PendingPush(context, described, options).start(body, this.#settings);
@@ -156,7 +152,7 @@ export class Queue<Value, Given = Value> {
   ): Promise<string[]> {
     const { core } = this.#context;
     const start = (): Promise<string[]> => {
-      checkOptions(options, writeOptionNames, this.#isStrict());
+      options = readOptions(options, writeOptionNames);
       const buffer = new WriteBuffer(core, 0);
       const writes = buffer.root();
       const ids = Array.from(items, (item) => {
@@ -178,8 +174,10 @@ export class Queue<Value, Given = Value> {
 
   /** Used by `writes.push`; it does not push anything by itself. */
   prepare(value: Given, options: ItemOptions): PreparedPush {
-    checkOptions(options, itemOptionNames, this.#isStrict());
-    return this.#prepare(value, options, strictly);
+    options = readOptions(options, itemOptionNames);
+    return Object.assign(describePush(this.#context, options), {
+      body: encodeValue(this.#format, value),
+    });
   }
 
   /**
@@ -193,17 +191,16 @@ export class Queue<Value, Given = Value> {
     options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
-    checkOptions(options, workOptionNames, this.#isStrict());
+    options = readOptions(options, workOptionNames);
     checkWork(work);
     const { concurrency: given = 1, signal } = options;
     const concurrency = concurrencyOf(this.#context, given);
     const { core, name } = this.#context;
-    const read = this.#leniently;
-    const drainMs = read('drainMs', options.drainMs, durationOf) ?? 0;
+    const drainMs = ifGiven('drainMs', options.drainMs, durationOf) ?? 0;
     const abandonAfterMs =
-      read('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
-    const hooks = hooksOf(options, read);
-    const listeners = listenersOf(this.#context, options, read);
+      ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
+    const hooks = hooksOf(options);
+    const listeners = listenersOf(this.#context, options);
     const { quit, stop, isDrainEnding, dispose } = workerSignals(core, signal, drainMs);
     const shared = {
       concurrency,
@@ -235,7 +232,7 @@ export class Queue<Value, Given = Value> {
       await core.tasks.run(() =>
         Promise.all([
           worker.run(),
-          ...hooks.map((hook) => runHook(this.#context, hook, shared)),
+          ...hooks.map((hook) => hookWorker(this.#context, hook, shared).run()),
           this.#context.hasSchedules && runSchedules(this.#context, quit),
         ]),
       );
@@ -254,13 +251,13 @@ export class Queue<Value, Given = Value> {
 
   /** The number of retained items in each state. */
   async counts(options: CallOptions = {}): Promise<QueueInfo['counts']> {
-    checkOptions(options, callOptionNames, this.#isStrict());
+    options = readOptions(options, callOptionNames);
     return (await queueInfo(this.#context.core, this.#context.queue, options)).counts;
   }
 
   /** The item, or undefined if the queue does not retain one with this id. */
   async get(id: string, options: CallOptions = {}): Promise<ItemInfo<Value> | undefined> {
-    checkOptions(options, callOptionNames, this.#isStrict());
+    options = readOptions(options, callOptionNames);
     const { core, queue } = this.#context;
     const reply = await core.executor.run(getItem, { queue, id: wireName(idText(id)) }, options);
     return reply.value === null ? undefined : itemInfo(this.#context, reply.value, reply);
@@ -276,7 +273,7 @@ export class Queue<Value, Given = Value> {
     options: CallOptions = {},
   ): Promise<Jsonified<Result>> {
     return this.#context.core.startOperation('result', () => {
-      checkOptions(options, callOptionNames, this.#isStrict());
+      options = readOptions(options, callOptionNames);
       return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
     });
   }
@@ -288,7 +285,7 @@ export class Queue<Value, Given = Value> {
 
   /** The dead-lettered items, as {@link Queue.list} returns them. */
   async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
-    checkOptions(options, callOptionNames, this.#isStrict());
+    options = readOptions(options, callOptionNames);
     const { signal, timeoutMs } = options;
     for await (const item of this.list('failed', { signal, timeoutMs })) {
       const { id, name, attempts, error = '', value, code, cause, errors } = item;
@@ -307,10 +304,11 @@ export class Queue<Value, Given = Value> {
    *   the succeeded steps in `details.steps`, if the retry needs `keys`
    */
   async retry(id: string, options: RetryOptions = {}): Promise<boolean> {
-    checkOptions(options, { ...writeOptionNames, from: true, keys: true }, this.#isStrict());
-    const { from, keys: given, ...rest } = options;
+    options = readOptions(options, { ...writeOptionNames, from: 'text', keys: ['new', 'same'] });
+    const { from, keys, ...rest } = options;
     if (from !== undefined) escaped(from);
-    const keys = this.#leniently('keys', given, (name, choice) => keyChoiceOf(name, choice, from));
+    // Only a retry from a step repeats succeeded ones, so any other would ignore the choice.
+    else if (keys !== undefined) throw wrongValue('keys', keys, 'left out, or come with `from`');
     return this.#manage(retryItem, id, rest, from === undefined ? {} : { from, keys });
   }
 
@@ -358,7 +356,7 @@ export class Queue<Value, Given = Value> {
     options: SendOptions = {},
   ): Promise<boolean> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
-    checkOptions(options, { ...writeOptionNames, idempotencyKey: true }, this.#isStrict());
+    options = readOptions(options, { ...writeOptionNames, idempotencyKey: readId });
     const args = {
       ...describeEvent(this.#context.queue, [id, name, event], options),
       holding: fenceOf(options.holding),
@@ -377,7 +375,7 @@ export class Queue<Value, Given = Value> {
 
   /** Used by `writes.send`; it does not send anything by itself. */
   prepareEvent(id: string, name: string, event: unknown, options: EventOptions): ItemEvent {
-    checkOptions(options, { idempotencyKey: true }, this.#isStrict());
+    options = readOptions(options, { idempotencyKey: readId });
     return describeEvent(this.#context.queue, [id, name, event], options);
   }
 
@@ -411,19 +409,9 @@ export class Queue<Value, Given = Value> {
     });
   }
 
-  #prepare(value: Given, options: ItemOptions, read: OptionReader): PreparedPush {
-    return Object.assign(describePush(this.#context, options, read), {
-      body: encodeValue(this.#format, value),
-    });
-  }
-
-  #isStrict(): boolean {
-    return this.#context.core.isStrict;
-  }
-
   async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
-    checkOptions(options, writeOptionNames, this.#isStrict());
+    options = readOptions(options, writeOptionNames);
     const { core, queue } = this.#context;
     await core.executor.run(
       configureQueue,
@@ -439,7 +427,7 @@ export class Queue<Value, Given = Value> {
     more = {},
   ): Promise<boolean> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
-    checkOptions(options, writeOptionNames, this.#isStrict());
+    options = readOptions(options, writeOptionNames);
     const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;
     const { queue } = this.#context;

@@ -2,10 +2,10 @@
 
 import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { rescheduleItem } from '../../primitives/queue/reschedule.ts';
 import { wireName } from '../backends/key-layout.ts';
-import { numberOf, strictly, timeOf } from '../items/options.ts';
+import { ifGiven, readTime, timeOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import type { StoredSettings } from './stored-settings.ts';
@@ -24,10 +24,10 @@ export async function reschedule(
   id: string,
   options: RescheduleOptions,
 ): Promise<boolean> {
-  checkOptionsStrictly(options, { ...writeOptionNames, delayMs: true, runAt: true });
-  const leastMs = strictly('delayMs', options.delayMs, (_, given) => numberOf(given));
+  options = readOptions(options, { ...writeOptionNames, delayMs: 'number', runAt: readTime });
+  const leastMs = options.delayMs;
   checkNumber('delayMs', leastMs, { max: durationMsMax });
-  const runAtMs = strictly('runAt', options.runAt, (name, at) => timeOf(name, at, clock.wallMs()));
+  const runAtMs = ifGiven('runAt', options.runAt, (_, at) => timeOf(at, clock.wallMs()));
   if ((leastMs ?? runAtMs) === undefined)
     throw new QuorateError('invalid-config', 'reschedule() needs `delayMs` or `runAt`');
   if (typeof id !== 'string' || id === '') return false;

@@ -1,7 +1,7 @@
 /** Turns a call of `workflow.sendOrStart()` into one command, which has both the event and the push. */
-import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or-start.ts';
-import { itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
+import { idText, itemOptionNames, readId, type SendOptions } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeForCall, type Format } from '../keys/formats.ts';
@@ -22,7 +22,7 @@ const { id: _id, ifExists: _ifExists, ...startOptionNames } = itemOptionNames;
 const optionNames = {
   ...writeOptionNames,
   ...startOptionNames,
-  idempotencyKey: true,
+  idempotencyKey: readId,
   start: true,
 } as const;
 
@@ -32,12 +32,12 @@ export async function sendOrStartRun(
   given: readonly [id: string, name: string, event: unknown],
   options: Partial<SendOrStartOptions<unknown>>,
 ): Promise<SendOutcome> {
-  checkOptionsStrictly(options, optionNames);
+  options = readOptions(options, optionNames);
   const { start } = options;
   if (start === undefined) throw wrongValue('start', start, 'the payload of a new run, or null');
   const { core, queue, format } = context;
   const event = describeEvent(queue, given, options);
-  const { push } = describePush(context, { ...options, id: given[0] }, strictly);
+  const { push } = describePush(context, { ...options, id: idText(given[0]) });
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
   const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.

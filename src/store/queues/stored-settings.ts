@@ -5,8 +5,8 @@ import type { Rule } from '../../primitives/view.ts';
 import { checkWorkflows } from '../../primitives/workflow/workflow-steps.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { withOutcome } from '../backends/calls/failures.ts';
-import { optionOf, warnNotNative } from '../items/options.ts';
-import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
+import { optionOf } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Sized } from '../runtime/pending-bytes.ts';
 
@@ -110,23 +110,13 @@ export class StoredSettings {
   }
 
   async #send(limits: Limits): Promise<void> {
-    const { core, name, queue, settings, areSettingsConverted, workflow } = this.#context;
+    const { core, name, queue, settings, workflow } = this.#context;
     const option = nativeOption(this.#context);
-    try {
-      if (option !== undefined)
-        await core.executor.cluster.require('native', optionOf(name, option), limits);
-    } catch (error) {
-      // On plain etcd, the worker warns that it has no effect.
-      if (option !== 'backoff' || !mayIgnore(core, error)) throw error;
-    }
+    if (option !== undefined)
+      await core.executor.cluster.require('native', optionOf(name, option), limits);
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
-    if (settings === undefined) return;
-    try {
+    if (settings !== undefined)
       await core.executor.run(configureQueue, { queue, settings }, limits);
-    } catch (error) {
-      if (!areSettingsConverted || !mayIgnore(core, error)) throw error;
-      warnNotNative(name, Object.keys(settings));
-    }
   }
 }
 

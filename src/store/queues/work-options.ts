@@ -58,11 +58,11 @@ export interface QueueWorkOptions<Value = unknown> {
 export const workOptionNames: NamesOf<QueueWorkOptions> = {
   concurrency: true,
   signal: 'signal',
-  drainMs: true,
-  abandonAfterMs: true,
-  onFailed: true,
-  onCancelled: true,
-  onStarted: true,
-  onCompleted: true,
-  onAttemptFailed: true,
+  drainMs: 'number',
+  abandonAfterMs: 'number',
+  onFailed: 'function',
+  onCancelled: 'function',
+  onStarted: 'function',
+  onCompleted: 'function',
+  onAttemptFailed: 'function',
 };

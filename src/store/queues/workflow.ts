@@ -1,15 +1,10 @@
 /** A queue whose steps have their own attempts, and whose failures are recorded. */
 
 import { checkNumber } from '../../base/check-number.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import type { ItemRun, Jsonified, StepRun } from '../items/item-run.ts';
-import {
-  numberOf,
-  type QueueOptions,
-  queueOptionNames,
-  type SendOptions,
-} from '../items/options.ts';
+import { type QueueOptions, queueOptionNames, type SendOptions } from '../items/options.ts';
 import type { FormatLike, Json } from '../keys/formats.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
@@ -120,16 +115,13 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
     format: FormatLike<Value, Given>,
     options: WorkflowOptions,
   ) {
-    checkOptions(
-      options,
-      { ...queueOptionNames, timeoutMs: true, onMismatch: true },
-      core.isStrict,
-    );
-    const { timeoutMs: given, onMismatch = 'warn', ...queueOptions } = options;
-    const timeoutMs = numberOf(given);
+    options = readOptions(options, {
+      ...queueOptionNames,
+      timeoutMs: 'number',
+      onMismatch: ['warn', 'fail'],
+    });
+    const { timeoutMs, onMismatch = 'warn', ...queueOptions } = options;
     checkNumber('timeoutMs', timeoutMs, { min: 1 });
-    if (onMismatch !== 'warn' && onMismatch !== 'fail')
-      throw wrongValue('onMismatch', onMismatch, "'warn' or 'fail'");
     super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs, onMismatch });
   }
 

@@ -19,15 +19,12 @@ export interface CoreOptions {
   readonly instance: string | (() => string);
   readonly timeoutMs: number;
   readonly sessionTtlMs: number;
-  readonly strict?: boolean | undefined;
   readonly pendingBytesMax?: number | undefined;
   readonly leavesCluster?: boolean;
 }
 
 export class Core {
   readonly #instance: CoreOptions['instance'];
-  /** Whether an option that would be ignored with a warning is an error. */
-  readonly isStrict: boolean;
   /** Whether closing hands over a vote or seals a backup. */
   readonly leavesCluster: boolean;
   readonly clock: Clock;
@@ -70,7 +67,6 @@ export class Core {
       pendingBytesMax = pendingBytesDefault.max,
     } = options;
     this.#instance = instance;
-    this.isStrict = options.strict === true;
     this.leavesCluster = options.leavesCluster === true;
     this.clock = backend.clock;
     this.logger = backend.logger;

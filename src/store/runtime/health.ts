@@ -1,5 +1,5 @@
 /** Whether a store can serve reads and writes right now, and whether its process should get traffic. */
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { AttemptLimits, Backend } from '../backends/backend.ts';
 import { describeError, hasCode, isTransient } from '../backends/calls/failures.ts';
@@ -46,7 +46,7 @@ export function markCaughtUp(backend: Backend): void {
 
 export async function healthOf(core: Core, options: CallOptions): Promise<StoreHealth> {
   const { backend } = core.client;
-  const { ok, ...finding } = await check(core, options);
+  const { ok, ...finding } = await check(core, readOptions(options, callOptionNames));
   const hasQuorum = ok || finding.status === 'no-space';
   if (hasQuorum || core.executor.cluster.mode !== undefined) markCaughtUp(backend);
   const isWaiting = finding.status === 'no-quorum' && caughtUp.has(backend);
@@ -56,7 +56,6 @@ export async function healthOf(core: Core, options: CallOptions): Promise<StoreH
 
 async function check(core: Core, options: CallOptions): Promise<Finding> {
   try {
-    checkOptions(options, callOptionNames, core.isStrict);
     core.phase.throwIfReached('draining');
     return await probe(core, options);
   } catch (error) {

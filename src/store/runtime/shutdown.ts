@@ -10,9 +10,9 @@
  * `runService()` and the Nest module run it up to step 4, and then call `close()`, which runs it without
  * steps 2 and 4. A step that has been passed takes no time.
  */
+import { checkNumber } from '../../base/check-number.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import { wrongValue } from '../../base/known-options.ts';
-import { warnOnce } from '../../base/warnings.ts';
+import { readOptions } from '../../base/known-options.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { after, endsWithin } from '../../ports/sleep.ts';
 import type { Core } from './core.ts';
@@ -42,15 +42,11 @@ interface Plan {
   readonly application?: Application;
 }
 
-/** Release 0.3 ignored the option, so an invalid value only warns. @throws QuorateError with `strict` */
-export function drainMsOf(core: Core, options: { readonly drainMs?: unknown }): number | undefined {
-  const { drainMs } = options;
-  if (drainMs === undefined || drainMs === null) return undefined;
-  if (Number(drainMs) >= 0) return Number(drainMs);
-  const error = wrongValue('drainMs', drainMs, 'a number from 0, or Infinity');
-  if (core.isStrict) throw error;
-  warnOnce(`close() does not drain, because ${error.message}`);
-  return undefined;
+/** @throws QuorateError `invalid-config` */
+export function readCloseOptions(given: { readonly drainMs?: number; readonly graceMs?: number }) {
+  const options = readOptions(given, { drainMs: 'number', graceMs: 'number' });
+  checkNumber('drainMs', options.drainMs);
+  return options;
 }
 
 /** Step 1. The store goes on working, through the other replicas. */

@@ -2,7 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
@@ -74,7 +74,7 @@ export function parseJob({ logger }: Core, name: string, value: Uint8Array): Job
 
 /** All jobs that were scheduled and not deleted. */
 export async function jobsOf(core: Core, options: CallOptions): Promise<readonly Job[]> {
-  checkOptions(options, callOptionNames, core.isStrict);
+  options = readOptions(options, callOptionNames);
   const prefix = `${ownPrefix}schedule/`;
   const { kvs } = await core.client.range(rangeRequest(prefix, { prefix: true }), options);
   return kvs.flatMap(({ key, value }) => {
@@ -89,11 +89,11 @@ export async function jobsOf(core: Core, options: CallOptions): Promise<readonly
 
 /** A job's retained runs, newest first. */
 export async function runsOf(
-  { client, logger, isStrict }: Core,
+  { client, logger }: Core,
   name: string,
   options: CallOptions,
 ): Promise<readonly RunRecord[]> {
-  checkOptions(options, callOptionNames, isStrict);
+  options = readOptions(options, callOptionNames);
   const request = rangeRequest(`${namedKey('schedule-run', name)}/`, { prefix: true });
   const { kvs } = await client.range(request, options);
   return kvs
@@ -151,8 +151,8 @@ async function isScheduled({ client }: Core, name: string, options: CallOptions)
 }
 
 /** Lets the requests of one call share its timeout. */
-function sharedLimits({ client, clock, isStrict }: Core, options: CallOptions) {
-  checkOptions(options, callOptionNames, isStrict);
+function sharedLimits({ client, clock }: Core, options: CallOptions) {
+  options = readOptions(options, callOptionNames);
   const endMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
   return () => ({ signal: options.signal, timeoutMs: endMs - clock.monotonicMs() });
 }

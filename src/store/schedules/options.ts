@@ -1,5 +1,7 @@
 /** The options of a scheduled job, and what its handler receives. */
+
 import type { NamesOf } from '../../base/known-options.ts';
+import { pushIdChoices } from '../items/options.ts';
 import type { Run } from '../locks/once.ts';
 import type { Timetable } from './timetable.ts';
 
@@ -34,9 +36,9 @@ export interface ScheduleOptions {
 export const scheduleOptionNames: NamesOf<ScheduleOptions> = {
   timeZone: 'text',
   missed: ['latest', 'each', 'none'],
-  attempts: true,
-  timeoutMs: true,
-  pushIds: true,
+  attempts: 'number',
+  timeoutMs: 'number',
+  pushIds: pushIdChoices,
   signal: 'signal',
 };
 

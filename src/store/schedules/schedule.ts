@@ -5,9 +5,8 @@
 
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { namedKey } from '../backends/key-layout.ts';
-import { lenientReader, numberOf, pushIdsOf, strictly } from '../items/options.ts';
 import { campaign } from '../locks/lead.ts';
 import type { Core } from '../runtime/core.ts';
 import { perStore } from '../runtime/per-store.ts';
@@ -25,12 +24,6 @@ import { Timetable } from './timetable.ts';
 /** How many schedules of each name are active on a store. */
 const activeNamesOf = perStore(() => new Map<string, number>());
 
-function timeoutOf(name: string, given: number): number {
-  const timeoutMs = numberOf(given);
-  checkNumber(name, timeoutMs, { min: 1 });
-  return timeoutMs;
-}
-
 /** A job that this instance schedules. */
 export class Schedule {
   readonly name: string;
@@ -47,16 +40,15 @@ export class Schedule {
     options: ScheduleOptions,
   ) {
     const { name, cron, work } = job;
-    checkOptions(options, scheduleOptionNames, core.isStrict);
+    options = readOptions(options, scheduleOptionNames);
     checkWork(work);
     const { signal, timeZone = 'UTC', missed = 'latest', attempts = 3 } = options;
     checkNumber('attempts', attempts, { min: 1 });
     const key = namedKey('schedule-lead', name);
     this.name = name;
     this.#core = core;
-    const read = core.isStrict ? strictly : lenientReader(name, 'schedule');
-    const timeoutMs = read('timeoutMs', options.timeoutMs, timeoutOf);
-    const pushIds = read('pushIds', options.pushIds, pushIdsOf);
+    const { timeoutMs, pushIds } = options;
+    checkNumber('timeoutMs', timeoutMs, { min: 1 });
     const times = new Timetable(cron, timeZone);
     this.#job = { name, times, work, missed, attempts, timeoutMs, pushIds };
     this.#register();

@@ -2,7 +2,7 @@
 
 import { checkInteger, checkNumber, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readNumber, readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Invalidation } from '../local/cache.ts';
@@ -33,13 +33,17 @@ export interface SharedCacheSetOptions extends CallOptions {
   readonly tags?: readonly string[] | undefined;
 }
 
-const optionNames: NamesOf<SharedCacheOptions> = { bytesMax: true, waitMs: true, counters: true };
+const optionNames: NamesOf<SharedCacheOptions> = {
+  bytesMax: 'number',
+  waitMs: 'number',
+  counters: 'number',
+};
 const setOptionNames: NamesOf<SharedCacheSetOptions> = {
   ...callOptionNames,
-  ttlMs: true,
-  tags: true,
+  ttlMs: readNumber,
+  tags: 'list',
 };
-const invalidationNames: NamesOf<Invalidation> = { keys: true, tags: true };
+const invalidationNames: NamesOf<Invalidation> = { keys: 'list', tags: 'list' };
 
 /** A cache shared by all processes. A replaced or deleted value never returns, but any value may be missing. */
 export class SharedCache<Value, Given = Value> {
@@ -56,7 +60,7 @@ export class SharedCache<Value, Given = Value> {
     format: FormatLike<Value, Given>,
     options: SharedCacheOptions,
   ) {
-    checkOptions(options, optionNames, core.isStrict);
+    options = readOptions(options, optionNames);
     const { bytesMax, waitMs, counters } = options;
     checkInteger('bytesMax', bytesMax, 1);
     checkNumber('waitMs', waitMs, { min: 1, max: durationMsMax });
@@ -88,7 +92,7 @@ export class SharedCache<Value, Given = Value> {
   async set(key: string, value: Given, options: SharedCacheSetOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     if (typeof options === 'string') throw wrongType('options', options, 'an object');
-    checkOptions(options, setOptionNames, this.#core.isStrict);
+    options = readOptions(options, setOptionNames);
     checkKey(key);
     const { ttlMs = durationMsMax } = options;
     checkNumber('ttlMs', ttlMs, { min: Number.NEGATIVE_INFINITY });
@@ -100,7 +104,7 @@ export class SharedCache<Value, Given = Value> {
   /** Removes the key's value from all processes. @throws QuorateError like {@link SharedCache.set} */
   async delete(key: string, options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     checkKey(key);
     return this.#state.delete(key, options);
   }
@@ -110,8 +114,8 @@ export class SharedCache<Value, Given = Value> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     if (typeof which !== 'object') throw wrongType('the argument', which, '{ keys, tags }');
     // An ignored `key` or `tag` would leave stale values.
-    checkOptions(which, invalidationNames, true);
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    which = readOptions(which, invalidationNames);
+    options = readOptions(options, callOptionNames);
     const keys = textsOf('keys', which.keys);
     const tags = textsOf('tags', which.tags);
     if (keys.length + tags.length > 0) await this.#state.invalidate(keys, tags, options);
@@ -126,7 +130,7 @@ export class SharedCache<Value, Given = Value> {
    */
   async clear(options: CallOptions = noOptions): Promise<void> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    checkOptions(options, callOptionNames, this.#core.isStrict);
+    options = readOptions(options, callOptionNames);
     return this.#state.clear(options);
   }
 

@@ -2,20 +2,18 @@
 
 import { checkInteger, durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptionsStrictly, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import {
-  backoffOf,
-  flagOf,
+  ifGiven,
   itemNameOf,
+  itemOptionNames,
   keepOf,
   limitOf,
   nameOf,
-  numberOf,
   priorityOf,
+  readTime,
   retryMsOf,
-  strictly,
-  timeOf,
 } from '../items/options.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
 import { type CallOptions, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
@@ -80,48 +78,39 @@ export interface StoredSchedule<Value> extends ScheduledItemOptions {
   readonly skipped: number;
 }
 
+const { id, ifExists, delayMs, runAt, ...scheduledItemNames } = itemOptionNames;
 const putOptionNames: NamesOf<PutScheduleOptions> = {
   ...writeOptionNames,
-  cron: true,
-  timeZone: true,
-  everyMs: true,
-  startAt: true,
-  endAt: true,
-  limit: true,
-  overlap: true,
-  missed: true,
-  name: true,
-  attempts: true,
-  retryMs: true,
-  backoff: true,
-  priority: true,
-  group: true,
-  keepCompleted: true,
-  keepFailed: true,
+  cron: 'text',
+  timeZone: 'text',
+  everyMs: 'number',
+  startAt: readTime,
+  endAt: readTime,
+  limit: 'number',
+  overlap: 'boolean',
+  missed: ['latest', 'none'],
+  ...scheduledItemNames,
 };
 const everyMsMin = 1_000;
 const textLengthMax = 1_024;
 const timeMsMax = Date.UTC(10_000, 0) - 1;
 
-/** An ignored option would affect every later item, so each is checked strictly. @throws QuorateError `invalid-config` */
+/** @throws QuorateError `invalid-config` */
 export function settingsOf(options: PutScheduleOptions): Settings {
-  checkOptionsStrictly(options, putOptionNames);
-  const timing = timingOf(options, strictly('startAt', options.startAt, dateOf));
-  const endMs = strictly('endAt', options.endAt, dateOf);
+  options = readOptions(options, putOptionNames);
+  const timing = timingOf(options, ifGiven('startAt', options.startAt, dateOf));
+  const endMs = ifGiven('endAt', options.endAt, dateOf);
   if ((endMs ?? timeMsMax) < (timing.startMs ?? 0))
     throw wrongValue('endAt', options.endAt, 'no earlier than `startAt`');
-  const overlap = strictly('overlap', options.overlap, flagOf) ?? false;
-  const missed = options.missed ?? 'latest';
-  if (missed !== 'latest' && missed !== 'none')
-    throw wrongValue('missed', missed, "'latest' or 'none'");
-  const limit = strictly('limit', options.limit, limitOf);
+  const { overlap = false, missed = 'latest' } = options;
+  const limit = ifGiven('limit', options.limit, limitOf);
   return { timing, endMs, limit, overlap, missed, item: itemOptionsOf(options) };
 }
 
 function timingOf(options: PutScheduleOptions, startMs: number | undefined): Timing {
-  const cron = strictly('cron', options.cron, textOf);
-  const timeZone = strictly('timeZone', options.timeZone, textOf);
-  const everyMs = strictly('everyMs', options.everyMs, (_, given) => numberOf(given));
+  const cron = ifGiven('cron', options.cron, textOf);
+  const timeZone = ifGiven('timeZone', options.timeZone, textOf);
+  const { everyMs } = options;
   if (cron !== undefined && everyMs === undefined) {
     const timing = { cron, timeZone: timeZone ?? 'UTC', startMs };
     timesOf(timing, 0);
@@ -137,8 +126,7 @@ function timingOf(options: PutScheduleOptions, startMs: number | undefined): Tim
 }
 
 function dateOf(name: string, given: Date | number): number {
-  // Cutting a distant date relative to now, as for `runAt`, would change the timing on every call.
-  const timeMs = timeOf(name, given, Number.MAX_SAFE_INTEGER);
+  const timeMs = Number(given);
   if (timeMs >= 0 && timeMs <= timeMsMax) return Math.floor(timeMs);
   throw wrongValue(name, given, 'a Date or a time in milliseconds, from 1970 to 9999');
 }
@@ -152,14 +140,14 @@ function textOf(name: string, given: string): string {
 
 function itemOptionsOf(options: ScheduledItemOptions): ScheduledItemOptions {
   const given = Object.entries({
-    name: strictly('name', options.name, itemNameOf),
-    attempts: strictly('attempts', options.attempts, limitOf),
-    retryMs: strictly('retryMs', options.retryMs, retryMsOf),
-    backoff: strictly('backoff', options.backoff, backoffOf),
-    priority: strictly('priority', options.priority, priorityOf),
-    group: strictly('group', options.group, (name, group) => nameOfWire(nameOf(name, group))),
-    keepCompleted: strictly('keepCompleted', options.keepCompleted, keepOf),
-    keepFailed: strictly('keepFailed', options.keepFailed, keepOf),
+    name: ifGiven('name', options.name, itemNameOf),
+    attempts: ifGiven('attempts', options.attempts, limitOf),
+    retryMs: ifGiven('retryMs', options.retryMs, retryMsOf),
+    backoff: options.backoff,
+    priority: ifGiven('priority', options.priority, priorityOf),
+    group: ifGiven('group', options.group, (name, group) => nameOfWire(nameOf(name, group))),
+    keepCompleted: keepOf(options.keepCompleted),
+    keepFailed: keepOf(options.keepFailed),
   });
   return Object.fromEntries(given.filter(([, value]) => value !== undefined));
 }

@@ -2,10 +2,10 @@
 
 import { checkNumber, countOfWire } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptionsStrictly, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { escaped, keyBytes } from '../backends/key-layout.ts';
-import { idText, strictly } from '../items/options.ts';
+import { idText, ifGiven } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { decoded, encodeValue, type Format } from '../keys/formats.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from '../runtime/options.ts';
@@ -77,11 +77,11 @@ export class Schedules<Value, Given = Value> {
 
   /** The schedules in the order of their ids. Pages are read as they are needed. */
   async *list(options: ListSchedulesOptions = {}): AsyncGenerator<StoredSchedule<Value>, void> {
-    const names = { ...callOptionNames, prefix: true, after: true, limit: true } as const;
-    checkOptionsStrictly(options, names);
+    const names = { ...callOptionNames, prefix: 'text', after: true, limit: 'number' } as const;
+    options = readOptions(options, names);
     const { prefix = '', limit = Infinity, signal, timeoutMs } = options;
     checkNumber('limit', limit);
-    let after = strictly('after', options.after, afterOf);
+    let after = ifGiven('after', options.after, afterOf);
     // Not one snapshot, whose revision could be compacted under a slow consumer.
     for (let left = Math.floor(limit); left > 0; left -= pageSchedules) {
       const range = { prefix, after, limit: Math.min(left, pageSchedules) };

@@ -7,7 +7,6 @@ import { getItem } from '../../primitives/queue/inspect.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { wireName } from '../backends/key-layout.ts';
-import { strictly } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { changesOf } from '../keys/changes.ts';
@@ -142,7 +141,7 @@ class Waker {
 
   #itemOf({ record: { settings, lastMs, lastItemId }, body }: Stored): PreparedPush {
     const context = { ...this.#context, newerPolicy: { version: settings.version } };
-    const { id, push } = describePush(context, { ...settings.item, id: lastItemId! }, strictly);
+    const { id, push } = describePush(context, { ...settings.item, id: lastItemId! });
     // If a recovery repeats this push, the item's steps get the same idempotency keys.
     const incarnation = derivedId({
       timeMs: lastMs!,

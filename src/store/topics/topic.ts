@@ -3,7 +3,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { checkInteger, checkNumber, wireDuration } from '../../base/check-number.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { lastOffset, publish } from '../../primitives/topic.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
@@ -19,7 +19,7 @@ import {
 import type { PreparedMessage } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
-import { type Retention, retentionOf } from '../runtime/retention.ts';
+import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
 import { pacingOf } from './pacing.ts';
 import { type Page, ReadAhead } from './read-ahead.ts';
 import { TopicReader } from './topic-reader.ts';
@@ -69,9 +69,9 @@ interface Start {
 }
 
 const subscribeOptionNames: NamesOf<SubscribeOptions> = {
-  after: true,
+  after: 'number',
   signal: 'signal',
-  paced: true,
+  paced: 'boolean',
 };
 const defaultRetention = { count: 10_000, ageMs: 3_600_000, bytes: 32 * 2 ** 20 };
 
@@ -87,7 +87,7 @@ export class Topic<Value, Given = Value> {
 
   /** Use `Store.topic`. */
   constructor(core: Core, name: string, format: FormatLike<Value, Given>, options: TopicOptions) {
-    checkOptions(options, { keep: 'object', removeAfterMs: 'number' }, core.isStrict);
+    options = readOptions(options, { keep: retentionNames, removeAfterMs: 'number' });
     const { removeAfterMs = Number.POSITIVE_INFINITY } = options;
     checkNumber('removeAfterMs', removeAfterMs);
     this.#removeAfterMs = Number.isFinite(removeAfterMs) ? wireDuration(removeAfterMs) : undefined;
@@ -101,7 +101,7 @@ export class Topic<Value, Given = Value> {
   /** Appends a message once a majority has stored it. @returns its offset */
   publish(value: Given, options: CallOptions = {}): Promise<number> {
     return this.#core.startCall('value', () => {
-      checkOptions(options, callOptionNames, this.#core.isStrict);
+      options = readOptions(options, callOptionNames);
       return whenEncoded(encodeValue(this.#format, value), (body) => this.append(body, options));
     });
   }
@@ -134,7 +134,7 @@ export class Topic<Value, Given = Value> {
    *   or a restore has removed messages that were delivered
    */
   subscribe(options: SubscribeOptions = {}): Subscription<Value> {
-    checkOptions(options, subscribeOptionNames, this.#core.isStrict);
+    options = readOptions(options, subscribeOptionNames);
     checkInteger('after', options.after, 0);
     return this.subscribeWithHistory(0, options);
   }

@@ -1,10 +1,9 @@
 /** `run.map()`. It records nothing itself: its outcome follows from those of its branches. */
 
 import { checkNumber } from '../../base/check-number.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { groupPath } from '../../primitives/workflow/step-record.ts';
-import { numberOf } from '../items/options.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
@@ -33,8 +32,8 @@ export function planMap(
   if (typeof given?.[Symbol.iterator] !== 'function')
     throw wrongValue('items', given, 'an array or another iterable');
   checkWork(work);
-  checkOptions(options, { concurrency: true }, true);
-  const concurrency = numberOf(options.concurrency) ?? Number.POSITIVE_INFINITY;
+  options = readOptions(options, { concurrency: 'number' });
+  const concurrency = options.concurrency ?? Number.POSITIVE_INFINITY;
   checkNumber('concurrency', concurrency, { min: 1 });
   const items = [...given];
   return {

@@ -22,7 +22,6 @@ const warnings = {
   lockAroundRetry:
     'holds a lock around a step that must be retried, so the lock is released meanwhile: take it inside one step',
   caughtOnQueue: `went on after a step threw. That step is not recorded, and runs again on resume: ${useWorkflow}`,
-  optionsOnQueue: `passes options to run.step(), which are ignored: ${useWorkflow}`,
 } as const;
 
 export function warnAbout(

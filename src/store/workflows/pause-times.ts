@@ -1,7 +1,7 @@
 /** Reads how long a sleep or wait lasts. Each function throws `invalid-config`. */
 
 import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions, wrongValue } from '../../base/known-options.ts';
 
 export function sleepMsOf(durationMs: number): number {
   if (typeof durationMs !== 'number' || Number.isNaN(durationMs))
@@ -18,11 +18,8 @@ export function timeMsOf(date: Date | string | number): number {
   return timeMs;
 }
 
-export function waitMsOf(
-  options: { readonly timeoutMs?: number },
-  isStrict: boolean,
-): number | undefined {
-  checkOptions(options, { timeoutMs: true }, isStrict);
+export function waitMsOf(options: { readonly timeoutMs?: number }): number | undefined {
+  options = readOptions(options, { timeoutMs: 'number' });
   const { timeoutMs } = options;
   checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
   return timeoutMs === undefined ? undefined : sleepMsOf(timeoutMs);

@@ -9,7 +9,6 @@ import type { ItemOptions } from '../keys/item-options.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { type MapOptions, planMap } from './map.ts';
-import { warnAbout } from './misuse.ts';
 import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
 import { planRace } from './race.ts';
 import type { StepWork } from './step-callbacks.ts';
@@ -31,9 +30,7 @@ export function addCalls(
     runner().perform('sleep', name, () => planPause(runner(), sleepMsOf(durationMs))),
   );
   run.waitFor = shortLived((name: string, options: { readonly timeoutMs?: number } = {}) =>
-    runner().perform('wait', name, () =>
-      planPause(runner(), waitMsOf(options, context.core.isStrict)),
-    ),
+    runner().perform('wait', name, () => planPause(runner(), waitMsOf(options))),
   );
   if (context.workflow === undefined) return;
   run.sleepUntil = shortLived((name: string, date: Date | string | number) =>
@@ -62,7 +59,7 @@ export function addCalls(
 function planStep(runner: StepRunner, work: StepWork, options: StepOptions | undefined): Plan {
   const { calls, link, mayHaveCrashed } = runner;
   const { context } = link.host;
-  const { workflow, core } = context;
+  const { workflow } = context;
   checkWork(work);
   if (workflow !== undefined) {
     const policy = stepPolicyOf(context, link.host.policy, options);
@@ -71,9 +68,8 @@ function planStep(runner: StepRunner, work: StepWork, options: StepOptions | und
     const recordsStart = branch.isRacing || runner.patches.hasTaken;
     return { start: (call) => calls.attempt(call, work, policy, { mayHaveCrashed, recordsStart }) };
   }
-  if (options !== undefined && core.isStrict)
+  if (options !== undefined)
     throw wrongValue('options', options, 'omitted: only the steps of store.workflow() have any');
-  if (options !== undefined) warnAbout(context, 'optionsOnQueue');
   return { start: (call) => calls.runOnce(call, work) };
 }
 

@@ -1,16 +1,9 @@
 /** The attempts, backoff and timeout of a workflow's step. */
 
 import { checkNumber, wireCount, wireDuration } from '../../base/check-number.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import {
-  checkRetryMs,
-  crashesOf,
-  lenientReader,
-  numberOf,
-  optionOf,
-  strictly,
-} from '../items/options.ts';
+import { checkRetryMs, crashesOf, ifGiven, optionOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
 /** Options of `run.step()` in a workflow. */
@@ -36,10 +29,10 @@ export interface StepPolicy {
 }
 
 const stepOptionNames: NamesOf<StepOptions> = {
-  attempts: true,
-  retryMs: true,
-  crashes: true,
-  timeoutMs: true,
+  attempts: 'number',
+  retryMs: 'number',
+  crashes: 'number',
+  timeoutMs: 'number',
 };
 
 /** @throws QuorateError `invalid-config` */
@@ -48,19 +41,16 @@ export function stepPolicyOf(
   defaults: RetryPolicy,
   options: StepOptions = {},
 ): StepPolicy {
-  const { isStrict } = core;
-  checkOptions(options, stepOptionNames, isStrict);
-  const [
+  options = readOptions(options, stepOptionNames);
+  const {
     attempts = defaults.attempts,
     retryMs = defaults.retryMs,
     timeoutMs = workflow!.stepTimeoutMs,
-  ] = [numberOf(options.attempts), numberOf(options.retryMs), numberOf(options.timeoutMs)];
+  } = options;
   checkNumber('attempts', attempts, { min: 1 });
   checkRetryMs(retryMs);
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
-  const crashes =
-    (isStrict ? strictly : lenientReader(name))('crashes', options.crashes, crashesOf) ??
-    defaults.crashes;
+  const crashes = ifGiven('crashes', options.crashes, crashesOf) ?? defaults.crashes;
   const forgivesCrashes =
     crashes && core.executor.cluster.mayUse('native', optionOf(name, 'crashes'));
   return {

@@ -4,9 +4,9 @@ import { withClusterDefaults } from '../../../src/store/backends/embedded/open-o
 
 const options = { dataDir: 'data', cluster: { bucket: 'bucket' } };
 
-test('`cluster` turns on `strict`, `share` and `thread`, unless they are set', () => {
-  expect(withClusterDefaults(options)).toMatchObject({ strict: true, share: true, thread: true });
-  const off = { strict: false, share: false, thread: false };
+test('`cluster` turns on `share` and `thread`, unless they are set', () => {
+  expect(withClusterDefaults(options)).toMatchObject({ share: true, thread: true });
+  const off = { share: false, thread: false };
   expect(withClusterDefaults({ ...options, ...off })).toMatchObject(off);
 });
 

@@ -13,12 +13,12 @@ import { patientStore } from '../../processes/waiting.ts';
 import type { Instances } from '../support/suites/instances.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
-async function instancesOn(
-  server: { endpoint: string; stop(): Promise<void> },
-  strict: boolean,
-): Promise<Instances> {
+async function instancesOn(server: {
+  endpoint: string;
+  stop(): Promise<void>;
+}): Promise<Instances> {
   const endpoints = [`http://${server.endpoint}`];
-  const options = { ...patientStore, endpoints, logger: silentLogger, strict };
+  const options = { ...patientStore, endpoints, logger: silentLogger };
   const stores = [connectStore(options), connectStore(options)];
   return {
     stores,
@@ -31,14 +31,14 @@ async function instancesOn(
 }
 
 /** Each has its own data directory, as the instances of a service do. */
-async function threeMembers({ strict }: { strict: boolean }): Promise<Instances> {
+async function threeMembers(): Promise<Instances> {
   const directory = await temporaryDirectory();
   const ports = await freePorts(3);
   const peers = ports.map((port, at) => ({ name: `m${at}`, address: `127.0.0.1:${port}` }));
   const stores = await Promise.all(
     peers.map(({ name }) => {
       const dataDir = join(directory.path, name);
-      return openStore({ ...patientStore, name, dataDir, peers, logger: silentLogger, strict });
+      return openStore({ ...patientStore, name, dataDir, peers, logger: silentLogger });
     }),
   );
   return {
@@ -52,10 +52,10 @@ async function threeMembers({ strict }: { strict: boolean }): Promise<Instances>
 }
 
 storeSuite('three members', threeMembers);
-storeSuite('an etcd', async ({ strict }) => instancesOn(await EtcdProcess.start(), strict), {
+storeSuite('an etcd', async () => instancesOn(await EtcdProcess.start()), {
   isNative: false,
 });
-storeSuite('a server of Quorate', async ({ strict }) => instancesOn(await startServer(), strict));
+storeSuite('a server of Quorate', async () => instancesOn(await startServer()));
 
 it.each([
   ['an etcd', () => EtcdProcess.start()],

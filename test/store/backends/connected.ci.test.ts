@@ -10,7 +10,7 @@ import { freePorts } from '../../processes/ports.ts';
 import { patientStore } from '../../processes/waiting.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
-storeSuite('a member from outside', async ({ strict }) => {
+storeSuite('a member from outside', async () => {
   const directory = await temporaryDirectory();
   const [port] = await freePorts(1);
   const listen = `127.0.0.1:${port}`;
@@ -25,7 +25,7 @@ storeSuite('a member from outside', async ({ strict }) => {
   const store = await openStore(options);
   const stores = [0, 1].map(() => {
     const client = connect({ endpoints: [listen], secret: 'secret', logger });
-    return connectStore({ ...patientStore, client, logger, strict });
+    return connectStore({ ...patientStore, client, logger });
   });
   return {
     stores,

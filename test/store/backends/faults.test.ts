@@ -321,7 +321,7 @@ it("close() warns if the cluster does not confirm that the worker's unfinished i
   ]);
 });
 
-it('a store with `strict` accepts every documented option, and names a misspelt one', async () => {
+it('a store accepts every documented option, and names a misspelt one', async () => {
   const store = memoryStore({
     strict: true,
     timeoutMs: 9,

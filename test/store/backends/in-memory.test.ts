@@ -3,8 +3,8 @@ import { memoryStore } from '../../../src/store.ts';
 import { rig } from '../support/rig.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
-storeSuite('in memory', async ({ strict }) => {
-  const store = memoryStore({ strict });
+storeSuite('in memory', async () => {
+  const store = memoryStore();
   return {
     stores: [store, store.another()],
     pass: (durationMs) => store.advance(durationMs),

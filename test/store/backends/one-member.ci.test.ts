@@ -6,10 +6,10 @@ import { openStore } from '../../../src/store.ts';
 import { patientStore } from '../../processes/waiting.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
-storeSuite('one member', async ({ strict }) => {
+storeSuite('one member', async () => {
   const directory = await temporaryDirectory();
   const options = { name: 'a', dataDir: directory.path, tickMs: 10, logger: silentLogger };
-  const store = await openStore({ ...options, ...patientStore, strict });
+  const store = await openStore({ ...options, ...patientStore });
   return {
     stores: [store, store],
     pass: (durationMs) => new Promise((resolve) => setTimeout(resolve, durationMs)),

@@ -38,8 +38,8 @@ async function open(dataDir: string, options: Partial<OpenStoreOptions> = {}): P
   return store;
 }
 
-storeSuite('as a client in a shared directory', async ({ strict }) => {
-  const options = { ...defaults, dataDir: directory(), strict };
+storeSuite('as a client in a shared directory', async () => {
+  const options = { ...defaults, dataDir: directory() };
   const owner = await openStore(options);
   const guest = await openStore(options);
   return {

@@ -34,9 +34,9 @@ async function open(options: Partial<OpenStoreOptions> = {}): Promise<Store> {
   return store;
 }
 
-storeSuite('on a worker thread', async ({ strict }) => {
+storeSuite('on a worker thread', async () => {
   const made = await temporaryDirectory();
-  const store = await openStore({ ...defaults, dataDir: made.path, strict });
+  const store = await openStore({ ...defaults, dataDir: made.path });
   return {
     stores: [store, store],
     pass: sleep,

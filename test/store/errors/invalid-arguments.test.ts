@@ -13,7 +13,7 @@ const rate = { points: 1, perMs: 1 };
 
 const cases: Partial<Record<ErrorCode, readonly Case[]>> = {
   'invalid-config': [
-    ['ttlMs', [0, '1', 1e15], (s, ttlMs) => s.put('k', '', { ttlMs })],
+    ['ttlMs', [0, '1s', null, 1e15], (s, ttlMs) => s.put('k', '', { ttlMs })],
     ['keepMs', [0], (s, keepMs) => s.put('k', '', { keepMs })],
     ['keepMs', [-1, 1e15], (s, keepMs) => s.once('o', work, { keepMs })],
     [
@@ -21,19 +21,19 @@ const cases: Partial<Record<ErrorCode, readonly Case[]>> = {
       [null, { key: 'k' }, { fencingToken: 1 }],
       (s, holding) => s.delete('k', { holding }),
     ],
-    ['timeoutMs', ['1', null], (s, timeoutMs) => s.get('k', { timeoutMs })],
-    ['timeoutMs', [null], (s, timeoutMs) => s.members({ timeoutMs })],
+    ['timeoutMs', ['1s', true], (s, timeoutMs) => s.get('k', { timeoutMs })],
+    ['timeoutMs', [''], (s, timeoutMs) => s.members({ timeoutMs })],
     ['timeoutMs', [-1], (_, timeoutMs) => memoryStore({ timeoutMs })],
     ['sessionTtlMs', [999, 1e15], (_, sessionTtlMs) => memoryStore({ sessionTtlMs })],
     ['startAt', [0], (_, startAt) => memoryStore({ startAt })],
-    ['graceMs', ['1'], (s, graceMs) => s.close({ graceMs })],
+    ['graceMs', ['1s'], (s, graceMs) => s.close({ graceMs })],
     ['limit', [-1], (s, limit) => s.entries({ limit }).next()],
     [
       'prefix',
       [{ key: 'a' }, { to: 'a' }],
       (s, range: object) => s.watch({ prefix: 'a', ...range }),
     ],
-    ['after', ['1'], (s, after) => s.watch({ after })],
+    ['after', ['1s'], (s, after) => s.watch({ after })],
     [
       'format',
       [null, 1, { encode: work }, { decode: work }],
@@ -47,11 +47,11 @@ const cases: Partial<Record<ErrorCode, readonly Case[]>> = {
     [
       'number',
       ['points', 'perMs', 'cost'],
-      (s, name: string) => s.limit('k', { ...rate, [name]: '1' }),
+      (s, name: string) => s.limit('k', { ...rate, [name]: 'one' }),
     ],
     ['attempts', [0], (s, attempts) => s.schedule('s', '* * * * *', work, { attempts })],
     ['missed', ['all'], (s, missed) => s.schedule('s', '* * * * *', work, { missed })],
-    ['timeZone', [1], (s, timeZone) => s.schedule('s', '* * * * *', work, { timeZone })],
+    ['timeZone', [true], (s, timeZone) => s.schedule('s', '* * * * *', work, { timeZone })],
     ['Mars', ['Mars'], (s, timeZone) => s.schedule('s', '* * * * *', work, { timeZone })],
     ['attempts', [0], (s, attempts) => s.queue('q', json(), { attempts })],
     ['visibilityMs', [0], (s, visibilityMs) => s.queue('q', json(), { visibilityMs })],
@@ -116,7 +116,7 @@ it('the error for an invalid number mentions only the bounds that apply to it', 
     /must be a number\D+1\D+10000/,
   );
   await expect(store.lock('l', work, { waitMs: -1 })).rejects.toThrow(/0 or more$/);
-  await expect(store.get('k', { timeoutMs: null as never })).rejects.toThrow(/a number$/);
+  await expect(store.get('k', { timeoutMs: Number.NaN })).rejects.toThrow(/a number$/);
   expect(() => store.topic('t').subscribe({ after: -1 })).toThrow(/from 0$/);
 });
 

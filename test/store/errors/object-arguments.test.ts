@@ -1,53 +1,32 @@
 /** Fields, values and loggers that ported programs pass. */
+
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
-import { connectStore, json, memoryStore, type TextLogger } from '../../../src/store.ts';
+import { connectStore, memoryStore, type TextLogger } from '../../../src/store.ts';
+import { rejects } from '../support/rig.ts';
 
 beforeEach(forgetWarnings);
 
-function open(options: { logger?: TextLogger; strict?: boolean } = {}) {
+function open(options: { logger?: TextLogger } = {}) {
   const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  const store = memoryStore({ strict: true, ...options });
+  const store = memoryStore(options);
   onTestFinished(() => store.close().finally(() => spy.mockRestore()));
   return { store, warnings: () => spy.mock.calls.map(([text]) => String(text)) };
 }
 const containing = (...texts: string[]) => texts.map((text) => expect.stringContaining(text));
 
-test('a TTL beside the value applies, unless it is invalid or the options have one', async () => {
-  const { store, warnings } = open();
+test('a TTL beside the value applies, unless the options have one', async () => {
+  const { store } = open();
   const change = { expected: undefined, value: 'v', ttlMs: 1_000 };
   await store.compareAndSet('a', change);
   await store.compareAndSet('b', change, { ttlMs: 60_000 });
-  await store.compareAndSet('c', { ...change, ttlMs: -1 });
+  await rejects(store.compareAndSet('c', { ...change, ttlMs: -1 }), 'invalid-config', 'ttlMs');
   await store.advance(10_000);
   expect(await Promise.all(['a', 'b', 'c'].map((key) => store.get(key)))).toEqual([
     undefined,
     'v',
-    'v',
+    undefined,
   ]);
-  expect(warnings()).toEqual(containing('invalid `ttlMs`'));
-});
-
-test('unknown fields only warn, even in a strict store', async () => {
-  const { store, warnings } = open();
-  expect(await store.compareAndSet('a', { expected: undefined, value: 'v', ttl: 1 } as never)).toBe(
-    true,
-  );
-  store.queue('q', json(), { rateLimit: { points: 1, perMs: 1, groupKey: 'a' } as never });
-  await connectStore({
-    endpoints: ['https://127.0.0.1:1'],
-    tls: { ca: 'x' } as never,
-    strict: true,
-  }).close();
-  expect(warnings()).toEqual(
-    containing('did you mean `ttlMs`', '`groupKey` of `rateLimit`', '`ca` of `tls`'),
-  );
-});
-
-test('a memory store warns about an option of close() that a real one would reject', async () => {
-  const { store, warnings } = open();
-  await store.close({ drain: 1 } as never);
-  expect(warnings()).toEqual(containing('did you mean `drainMs`'));
 });
 
 test('a Map or Set that JSON empties warns once', async () => {
@@ -77,12 +56,6 @@ test.each([
     expect(lines.at(-1)).toContain(text);
 });
 
-test("the advice for an item's retention fits an item", async () => {
-  const { store, warnings } = open({ strict: false });
-  await store.queue('q').push(1, { keepCompleted: { count: 1 } as never });
-  expect(warnings()).toEqual(containing('true or false'));
-});
-
 test('a null logger selects the default', async () => {
   const store = connectStore({ endpoints: ['http://127.0.0.1:1'], logger: null as never });
   expect(store.core.logger.error).toBeTypeOf('function');
@@ -101,15 +74,6 @@ test('the search for a Map runs no getter again, and reads nothing that a proxy 
   expect(get).toHaveBeenCalledOnce();
 });
 
-test.each([true, false, null, { log() {} }])(
-  'the logger %j does not strand a failed item',
-  async (logger) => {
-    const { store, warnings } = open({ logger: logger as never });
-    const queue = store.queue('q', json(), { attempts: 1 });
-    void queue.work(() => Promise.reject(new Error('bounced')));
-    const id = await queue.push(1);
-    await store.advance(100);
-    expect(await queue.get(id)).toMatchObject({ state: 'failed' });
-    expect(warnings()).toEqual(logger ? containing('`logger`') : []);
-  },
-);
+test.each([true, false, { log() {} }])('rejects the logger %j', (logger) => {
+  expect(() => memoryStore({ logger: logger as never })).toThrow('logger is');
+});

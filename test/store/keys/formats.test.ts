@@ -170,7 +170,7 @@ it('a caller may reuse the buffers that it gave to the bytes format', async () =
 
 it('does not start an asynchronous encode whose write has an invalid lifetime', async () => {
   const encode = vi.fn(() => Promise.reject(new Error('nothing awaits this')));
-  const keys = memoryStore({ strict: true }).keyspace('k/', { ...text, encode });
+  const keys = memoryStore().keyspace('k/', { ...text, encode });
   const done = keys.transaction((transaction) => transaction.put('a', '', { ttlMs: 0 }));
   await expect(done).rejects.toMatchObject({ code: 'invalid-config' });
   expect(encode).not.toHaveBeenCalled();

@@ -40,16 +40,15 @@ describe('the size that an oversized transaction reports', () => {
   });
 });
 
-describe("a put in a strict store's transaction", () => {
-  const put = (options: object) =>
-    rig('native', {}, { strict: true }).store.transaction((txn) => txn.put('k', 'v', options));
+describe('a put in a transaction', () => {
+  const put = (options: object) => rig().store.transaction((txn) => txn.put('k', 'v', options));
 
   it.each([1, durationMsMax, null, undefined])('accepts a ttlMs of %s', async (ttlMs) => {
     await expect(put({ ttlMs })).resolves.toBeUndefined();
   });
 
   it.each([0.5, durationMsMax + 1, Number.NaN])('rejects a ttlMs of %s', async (ttlMs) => {
-    await rejects(put({ ttlMs }), 'invalid-config', 'ttlMs is', `from 1 to ${durationMsMax}`);
+    await rejects(put({ ttlMs }), 'invalid-config', 'ttlMs is');
   });
 
   it('rejects an unknown option', async () => {

@@ -466,7 +466,7 @@ it('rejects wrong arguments by name', async () => {
     'disk',
   );
   await rejects(
-    a.commands.add(undefined, { idempotencyKey: 42 } as never),
+    a.commands.add(undefined, { idempotencyKey: {} } as never),
     'invalid-config',
     'idempotencyKey',
   );

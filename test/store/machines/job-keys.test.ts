@@ -302,7 +302,7 @@ it('warns about a command without a key that a workflow calls outside a step', a
 
 it('rejects an invalid idempotencyTtlMs, and one without a key', async () => {
   const { a } = await bankRig();
-  for (const idempotencyTtlMs of [0, Number.POSITIVE_INFINITY, '5' as never])
+  for (const idempotencyTtlMs of [0, Number.POSITIVE_INFINITY, '5s' as never])
     await rejects(
       a.commands.add(undefined, { idempotencyKey: 'k', idempotencyTtlMs }),
       'invalid-config',

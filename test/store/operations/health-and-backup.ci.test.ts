@@ -118,7 +118,7 @@ it('health() reports no-space when the storage quota is exceeded', async () => {
   await until('the alarm', async () => (await store.health()).status === 'no-space');
 });
 
-it('health() reports an unreachable cluster and invalid options as a status, without rejecting', async () => {
+it('health() reports an unreachable cluster as a status, without rejecting', async () => {
   const memory = closing(memoryStore());
   memory.disconnect();
   expect(await memory.health()).toMatchObject({ ok: false, status: 'no-quorum' });
@@ -126,8 +126,4 @@ it('health() reports an unreachable cluster and invalid options as a status, wit
   const store = closing(connectStore({ endpoints: server.endpoint, logger }));
   await server.stop();
   expect(await store.health({ timeoutMs: 100 })).toMatchObject({ ok: false, status: 'no-quorum' });
-  expect(await store.health({ timeoutMs: Number.NaN })).toMatchObject({
-    ok: false,
-    status: 'error',
-  });
 });

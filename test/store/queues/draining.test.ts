@@ -1,7 +1,6 @@
 /** Draining a store or one worker, and handlers that do not stop. */
 import { describe, expect, it } from 'vitest';
 import { json, memoryStore } from '../../../src/store.ts';
-import { captureWarnings } from '../../member/warnings.ts';
 import { fail, failing, forever, items, rejects, rig, whenAborted } from '../support/rig.ts';
 import { modes } from '../support/virtual-cluster.ts';
 
@@ -177,10 +176,6 @@ it('close() with drainMs lets a running item finish on an in-memory store', asyn
   expect(await other.queue('q').result(id)).toBe('done');
 });
 
-it('close() warns about an invalid drainMs, or rejects when the store is strict', async () => {
-  const warnings = captureWarnings();
-  const options = { drainMs: '20s' as never };
-  await rejects(memoryStore({ strict: true }).close(options), 'invalid-config', 'drainMs');
-  await memoryStore().close(options);
-  expect(warnings).toEqual([expect.stringContaining('drainMs')]);
+it.each(['20s' as never, -1])('close() rejects the drainMs %j', async (drainMs) => {
+  await rejects(memoryStore().close({ drainMs }), 'invalid-config', 'drainMs');
 });

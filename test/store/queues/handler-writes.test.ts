@@ -1,8 +1,8 @@
-/** TTLs, messages and events in a handler's `writes`, and the `strict` option. */
+/** TTLs, messages and events in a handler's `writes`, and wrong options. */
 
-import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
+import { expect, expectTypeOf, it, vi } from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
-import { connectStore, json, memoryStore, openStore, type Store } from '../../../src/store.ts';
+import { json, memoryStore, type Store } from '../../../src/store.ts';
 import { numbers, rejects } from '../support/rig.ts';
 
 it("topic messages and events in a handler's `writes` take effect only when the attempt completes", async () => {
@@ -66,39 +66,19 @@ it.each<[string, (store: Store) => unknown]>([
   ['a push', (store) => store.queue('q').push(1, { priority: 0.5 })],
   ['a TTL in writes', (store) => store.transaction((txn) => txn.put('k', 'v', { ttlMs: -1 }))],
   ['an adapter', (store) => new KeyvStorage(store, unknown)],
-])(
-  'an unknown or invalid option of %s throws invalid-config only when the store is strict',
-  async (_, call) => {
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    onTestFinished(() => warned.mockRestore());
-    const strict = memoryStore({ strict: true });
-    await rejects(() => call(strict), 'invalid-config');
-    await rejects(() => call(strict.another()), 'invalid-config');
-    await call(memoryStore());
-  },
-);
-
-it('`strict` rejects unknown store options, but still converts a bigint id to a string', async () => {
-  const options = { strict: true, colour: 'red' };
-  await rejects(() => memoryStore(options), 'invalid-config', 'colour');
-  await rejects(
-    () => connectStore({ ...options, endpoints: '127.0.0.1:1' }),
-    'invalid-config',
-    'colour',
-  );
-  await rejects(openStore({ ...options, name: 'a', dataDir: '' }), 'invalid-config', 'colour');
-  expect(
-    await memoryStore({ strict: true })
-      .queue('q')
-      .push(1, { id: 42n as never }),
-  ).toBe('42');
+])('an unknown or invalid option of %s throws invalid-config', async (_, call) => {
+  await rejects(() => call(memoryStore()), 'invalid-config');
 });
 
-it('the TypeScript type of a JSON result is its serialized form (Date becomes string) only when `strict` is set', async () => {
+it('accepts only `strict: true`', async () => {
+  await memoryStore({ strict: true }).close();
+  await rejects(() => memoryStore({ strict: false as never }), 'invalid-config', 'strict');
+});
+
+it('the TypeScript type of a JSON result is its serialized form (Date becomes string)', async () => {
   const work = () => ({ at: new Date(0) });
-  const exact = await memoryStore({ strict: true }).once('a', work);
+  const exact = await memoryStore().once('a', work);
   expectTypeOf(exact).toEqualTypeOf<{ at: string }>();
-  expectTypeOf(await memoryStore().once('a', work)).toEqualTypeOf<{ at: Date }>();
   const dates = memoryStore().keyspace('', json<{ at: Date }>({ strict: true }));
   await dates.put('k', work());
   const read = await dates.get('k');

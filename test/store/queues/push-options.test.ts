@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from 'vitest';
 import { json, memoryStore } from '../../../src/store.ts';
-import { captureWarnings } from '../../member/warnings.ts';
 import { fail, failing, items, losingReply, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
@@ -189,14 +188,11 @@ it("a push's `attempts` overrides the queue's, for errors and timeouts alike", a
 });
 
 it.each([{ runAt: new Date(Number.NaN) }, { runAt: 'soon' }, { attempts: 0 }, { ifExists: 'yes' }])(
-  'pushMany() warns about the invalid item option %j, or rejects when the store is strict',
+  'pushMany() rejects the invalid item option %j',
   async (options) => {
-    const warnings = captureWarnings();
     const given = [{ value: 1, ...(options as object) }];
     const [name = ''] = Object.keys(options);
-    await rejects(memoryStore({ strict: true }).queue('q').pushMany(given), 'invalid-config', name);
-    await rig().queue.pushMany(given);
-    expect(warnings).toEqual([expect.stringContaining(name)]);
+    await rejects(memoryStore().queue('q').pushMany(given), 'invalid-config', name);
   },
 );
 

@@ -9,39 +9,6 @@ import { fail, forever, items, rejects, rig, whenAborted } from '../support/rig.
 import { all, modes } from '../support/virtual-cluster.ts';
 
 describe.each(modes)('in %s mode', (mode) => {
-  it.each([
-    ['concurrency', 'four'],
-    ['concurrency', 0],
-    ['groupConcurrency', 1.5],
-    ['jitter', 2],
-    ['rateLimit', 5],
-    ['rateLimit', { points: 1 }],
-    ['rateLimit', { perMs: 1 }],
-    ['keepCompleted', true],
-    ['keepFailed', { count: -1 }],
-    ['id', true],
-    ['id', ''],
-    ['priority', 'high'],
-    ['priority', 2 ** 31],
-    ['group', {}],
-  ])(
-    'a queue warns once instead of throwing when the option `%s` has the invalid value %j',
-    async (name, value) => {
-      forgetWarnings();
-      const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-      onTestFinished(() => warned.mockRestore());
-      const isOfItem = ['id', 'priority', 'group'].includes(name);
-      const { queue } = rig(mode, isOfItem ? {} : { [name]: value });
-      for (const given of [value, value, null])
-        await queue.push(1, isOfItem ? { [name]: given } : {});
-      if (isOfItem) await expect(queue.pushMany([{ value: 1, [name]: value }])).rejects.toThrow();
-      expect(await queue.size()).toBe(3);
-      expect(warned.mock.calls.map(([message]) => message)).toEqual([
-        expect.stringMatching(`\`${name}\`.*\\d`),
-      ]);
-    },
-  );
-
   it('store.queues() lists each queue with its item counts by state and the age of its oldest waiting item', async () => {
     const t = rig(mode, { attempts: 1 });
     await t.queue.pushMany([...items(4), { value: 4, delayMs: 501 }]);

@@ -71,12 +71,10 @@ it.each([new Date(Number.NaN), 5, '2030-01-01', null])(
   },
 );
 
-it('ignores resetAt beside perMs, and keeps the types of release 0.4', async () => {
+it('rejects resetAt beside perMs, and infers the types of a limit with perMs', async () => {
   const t = quotas('native');
   const perMs = 1_000;
-  expect([await t.used(5_000, { perMs }), await t.used(5_001, { perMs })]).toEqual([1, 2]);
-  await t.pass(perMs);
-  expect(await t.used(5_000, { perMs })).toBe(1);
+  await expect(t.used(5_000, { perMs })).rejects.toThrow('unknown option `resetAt`');
 
   expectTypeOf<Parameters<Store['limit']>[1]>().toEqualTypeOf<LimitOptions>();
   const inferred: Store['limit'] = (key, options) => t.store.limit(key + options.perMs, options);

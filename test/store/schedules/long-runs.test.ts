@@ -36,8 +36,8 @@ it('a timeout fails the attempt and drops its writes, even if it ignores its sig
   ]);
 });
 
-it.each([{ timeoutMs: 0 }, { pushIds: 'value' }])('a strict store rejects %j', async (options) => {
-  const { store } = rig('native', {}, { strict: true });
+it.each([{ timeoutMs: 0 }, { pushIds: 'value' }])('schedule() rejects %j', async (options) => {
+  const { store } = rig();
   await rejects(
     () => store.schedule('s', '* * * * *', () => {}, options as never),
     'invalid-config',

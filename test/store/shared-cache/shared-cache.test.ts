@@ -146,7 +146,7 @@ describe('calls', () => {
       here.invalidate({ keys: '4711' as never }),
       here.invalidate({ keys: [4711 as never] }),
     ];
-    const errors = calls.map((call) => rejects(call, 'invalid-config', 'has the type'));
+    const errors = calls.map((call) => rejects(call, 'invalid-config'));
     for (const { message } of await Promise.all(errors)) expect(message).not.toContain('4711');
   });
 

@@ -87,7 +87,7 @@ it.each(ways)('a refunded %s needs `keys`, and only `new` pays again', async (wa
 });
 
 it('`keys` without `from` is rejected, because it would renew nothing', async () => {
-  const flow = rig('native', {}, { strict: true }).store.workflow('w');
+  const flow = rig().store.workflow('w');
   await rejects(flow.retry('a', { keys: 'new' }), 'invalid-config', 'come with `from`');
 });
 

@@ -12,7 +12,7 @@ import { type StoreOptions, storeOptionNames } from '../store-options.ts';
 /** Options of `openStore()`. */
 export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   /**
-   * Makes identical replicas form a cluster and keep it through deploys. It turns `share`, `strict` and
+   * Makes identical replicas form a cluster and keep it through deploys. It turns `share` and
    * `thread` on unless they are set. Default: none.
    */
   readonly cluster?: ClusterOptions;
@@ -57,28 +57,26 @@ export interface ClusterStoreOptions extends Omit<OpenStoreOptions, 'name' | 'da
 }
 
 /** Applies the defaults that `cluster` implies. Other options are returned as they are. */
-export function withClusterDefaults(
-  options: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
-): Partial<OpenStoreOptions> {
+export function withClusterDefaults(options: Partial<OpenStoreOptions>): Partial<OpenStoreOptions> {
   if (!hasCluster(options)) return options;
-  const { strict = true, admits, service } = options;
+  const { admits, service } = options;
   // Clients do not share a directory: if one became its owner, no process would run the member.
   if (options.cluster.role === 'client')
-    return { ...options, dataDir: options.dataDir ?? '', strict, share: false };
+    return { ...options, dataDir: options.dataDir ?? '', share: false };
   // Default to the main thread if an option holds functions, which cannot be passed to a worker.
   const { share = true, thread = admits === undefined && service === undefined } = options;
-  return { ...options, strict, share, thread };
+  return { ...options, share, thread };
 }
 
 export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   ...memberOptionNames,
   ...storeOptionNames,
   cluster: true,
-  quotaBytes: true,
+  quotaBytes: 'number',
   diskBytesMax: 'number',
-  historyMs: true,
-  thread: true,
+  historyMs: 'number',
+  thread: 'boolean',
   blockedMsMax: 'number',
   directoryWaitMs: 'number',
-  share: true,
+  share: 'boolean',
 };

@@ -9,4 +9,4 @@ export interface Instances {
   close(): Promise<void>;
 }
 
-export type OpenInstances = (options: { readonly strict: boolean }) => Promise<Instances>;
+export type OpenInstances = () => Promise<Instances>;

@@ -32,7 +32,7 @@ export function storeSuite(
     let b: Store;
 
     beforeAll(async () => {
-      instances = await open({ strict: false });
+      instances = await open();
       [a, b] = instances.stores as [Store, Store];
     });
 

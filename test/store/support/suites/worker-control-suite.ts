@@ -1,4 +1,4 @@
-/** Drains, abandoned handlers, due order, hit counts and strict options, on every backend. */
+/** Drains, abandoned handlers, due order, hit counts and wrong options, on every backend. */
 import { expect, it, onTestFinished } from 'vitest';
 import { HitCounts } from '../../../../src/adapters/hit-counts.ts';
 import { NodeCrypto } from '../../../../src/platform/crypto/node-crypto.ts';
@@ -73,8 +73,8 @@ export function workerControls(test: Define): void {
 
 /** These need stores with other options and close them, so they open their own instances. */
 export function ownInstancesSuite(open: OpenInstances): void {
-  it('a strict store rejects invalid options, and close() with drainMs lets a running item finish', async () => {
-    const instances = await open({ strict: true });
+  it('the store rejects invalid options, and close() with drainMs lets a running item finish', async () => {
+    const instances = await open();
     onTestFinished(() => instances.close());
     const t = setUp(instances, 'closing', {});
     await rejects(t.queue.push(0, { delay: 5 } as never), 'invalid-config', 'delay');
