@@ -36,6 +36,7 @@ import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
 import { RemainingCounts } from './remaining-counts.ts';
+import type { ExpiredReads } from './store/expired-reads.ts';
 import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
@@ -57,6 +58,7 @@ export class Keys implements KvKeys {
   /** Separate, so that locks, elections and schedules wait for no listing of more than one key. */
   readonly #coordinationScans: Lane;
   readonly #longReads: LongReads;
+  readonly #expiredReads: ExpiredReads;
   readonly #remaining = new RemainingCounts();
 
   constructor(init: {
@@ -68,6 +70,7 @@ export class Keys implements KvKeys {
     readonly housekeeping: Housekeeping;
     readonly operationsMax: number;
     readonly clock: Clock;
+    readonly expiredReads: ExpiredReads;
   }) {
     this.#proposer = init.proposer;
     this.#machine = init.machine;
@@ -77,6 +80,7 @@ export class Keys implements KvKeys {
     this.#housekeeping = init.housekeeping;
     this.#operationsMax = init.operationsMax;
     this.#clock = init.clock;
+    this.#expiredReads = init.expiredReads;
     this.#scans = new Lane(init.clock);
     this.#coordinationScans = new Lane(init.clock);
     this.#longReads = new LongReads(init.clock, this.#scans);
@@ -86,7 +90,13 @@ export class Keys implements KvKeys {
   async range(request: RangeRequest, options: ReadOptions = {}): Promise<RangeResponse> {
     checkRequest(request);
     await this.#readable(options);
-    if (!isScan(request)) return await this.#readRange(request, options);
+    // A serializable read must work without a quorum, which a removal needs.
+    if (options.serializable !== true && this.#expiredReads.mayWait) {
+      this.#machine.checkOperation(options.caller, request);
+      await this.#expiredReads.beforeRange(request, options);
+    }
+    if (!isScan(request))
+      return this.#expiredReads.afterRange(request, await this.#readRange(request, options));
     const lane = coordinates(request) ? this.#coordinationScans : this.#scans;
     return await this.#paced(lane, options, () => this.#readRange(request, options));
   }

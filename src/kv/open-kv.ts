@@ -137,7 +137,6 @@ export async function openKv(options: KvOptions): Promise<Kv> {
   const hub = new WatchHub({ source: watchSource(machine), clock, random, progressIntervalMs });
   const operationsMax = options.transactionOperationsMax ?? 128;
   const callers = new LongLivedCallers(machine.rules, logins);
-  const keys = new Keys({ ...base, callers, hub, housekeeping, operationsMax });
   const leases = new LeaseService(base);
   const store: StoreRouter = new StoreRouter({
     ...base,
@@ -151,6 +150,8 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     warning: () => upkeep?.warning,
     requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
   });
+  const { expiredReads } = store;
+  const keys = new Keys({ ...base, callers, hub, housekeeping, operationsMax, expiredReads });
   const upkeep =
     options.compactEarly === true
       ? new StoreUpkeep({

@@ -4,7 +4,7 @@
  */
 
 import type { RuleBehaviour } from '../base/behaviours.ts';
-import { clearExpiry } from './key-expiry.ts';
+import { clearExpiry, removeExpired } from './key-expiry.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
 import {
   checkPush,
@@ -75,6 +75,7 @@ export function applyChanges(
   rejectDuplicates(view, pushes);
   if (blobCount + events.length > 0) view.requireSpace(completion);
 
+  removeExpired(view, puts);
   const ttls = changes.ttls && new Map(changes.ttls);
   for (let at = 0; at < puts.length; at++) {
     // The sender did not know yet that the store keeps the event itself.

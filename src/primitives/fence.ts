@@ -1,6 +1,7 @@
 /** Fencing: a write can require that a lock or a queue claim is still held. */
 import { QuorateError } from '../base/errors.ts';
 import { toText } from './byte-string.ts';
+import { removeExpired } from './key-expiry.ts';
 import { RecordLayout } from './queue/record-layout.ts';
 import { isRecordKey, queuePrefix } from './record-keys.ts';
 import * as is from './shape.ts';
@@ -14,6 +15,7 @@ export function checkFence(view: View, fence: FenceArgs | undefined): void {
   if (fence === undefined) return;
   const { key, token } = fence;
   view.authorize('read', key);
+  removeExpired(view, [key]);
   const isHeld =
     view.native && isRecordKey(key)
       ? isClaimed(view, key, token)

@@ -1,10 +1,12 @@
 /**
  * Keys with a time to live, on cluster time. Each key gets a record and a timer instead of a lease.
+ * With `key-timers`, those timers have a set of their own, to which older ones move a page per log entry.
  */
 import { latin1 } from '../base/latin1.ts';
 import { type ByteString, toBytes } from './byte-string.ts';
-import { timerKinds } from './records/timers.ts';
-import type { NativeView } from './view.ts';
+import { formatKey } from './record-keys.ts';
+import { type Timer, timerKinds } from './records/timers.ts';
+import type { NativeView, View } from './view.ts';
 
 interface Expiry {
   endsMs: number;
@@ -25,6 +27,15 @@ interface Expiry {
  * Longer keys get an alias, because dozens of timers share a page that is rewritten at each change.
  */
 const timerKeyBytesMax = 1_024;
+const timersMovedAtOnce = 256;
+
+/** A part of the store's global metadata. */
+interface TimerMove {
+  /** Where the move of older timers resumes, or `true` once it has ended. */
+  timersMoved?: string | true;
+}
+
+const movedOf = ({ records }: NativeView) => records.get<TimerMove>(formatKey)?.timersMoved;
 
 /** Call it in the command that puts the key. */
 export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): void {
@@ -40,15 +51,69 @@ export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): voi
     });
   expiry.endsMs = endsMs;
   expiry.revision = view.revision + 1;
-  view.timers.arm(expiry, endsMs, kindOf(expiry), subjectOf(expiry, key));
+  if (expiry.timerMs !== undefined && expiry.timerMs > endsMs) disarm(view, expiry, key);
+  arm(view, expiry, key);
 }
 
 /** Frees the record and timer of a deleted key early. */
 export function clearExpiry(view: NativeView, key: ByteString): void {
   const expiry = view.records.get<Expiry>(`#ttl/${key}`);
   if (expiry?.timerMs === undefined) return;
-  view.timers.delete(expiry.timerMs, kindOf(expiry), subjectOf(expiry, key));
+  disarm(view, expiry, key);
   remove(view, expiry, key);
+}
+
+/** No key expires before this time. */
+export function firstEndMs(view: NativeView): number | undefined {
+  const [otherMs, ownMs] = [view.timers.nextMs, view.keyTimers.nextMs];
+  if (otherMs === undefined || movedOf(view) === true) return ownMs;
+  return Math.min(otherMs, ownMs ?? otherMs);
+}
+
+/** Whether the key is still stored, although its time is up. */
+export function isExpired(view: NativeView, key: ByteString, nowMs: number): boolean {
+  const expiry = view.records.get<Expiry>(`#ttl/${key}`);
+  return (
+    expiry !== undefined && expiry.endsMs <= nowMs && view.matches(key, 'mod', expiry.revision)
+  );
+}
+
+/** Call it before a command checks or writes these keys, and before it has buffered any change. */
+export function removeExpired(view: View, keys: readonly ByteString[]): void {
+  if (!view.native || (firstEndMs(view) ?? Infinity) > view.nowMs || !view.has('key-timers'))
+    return;
+  let isFound = false;
+  for (const key of keys) {
+    if (!isExpired(view, key, view.nowMs)) continue;
+    view.delete(key);
+    clearExpiry(view, key);
+    isFound = true;
+  }
+  if (isFound) view.commitRemovals();
+}
+
+/** Whether {@link moveTimers} has begun and not ended. */
+export function isMovingTimers(view: NativeView): boolean {
+  return typeof movedOf(view) === 'string';
+}
+
+/** Moves a page of the timers from before `key-timers`. */
+export function moveTimers(view: NativeView): void {
+  const after = movedOf(view) ?? '';
+  if (after === true) return;
+  const { timers, next } = view.timers.page(after, timersMovedAtOnce, Infinity);
+  for (const { atMs, kind, subject } of timers) {
+    if (kind !== timerKinds.key && kind !== timerKinds.longKey) continue;
+    view.timers.delete(atMs, kind, subject);
+    view.keyTimers.add(atMs, kind, subject);
+  }
+  view.records.edit<TimerMove>(formatKey).timersMoved = next ?? true;
+}
+
+/** Undefined for any other timer. */
+export function keyOfTimer(view: NativeView, { kind, subject }: Timer): ByteString | undefined {
+  if (kind === timerKinds.longKey) return aliasedKey(view, subject);
+  return kind === timerKinds.key ? subject : undefined;
 }
 
 export function onKeyTimer(view: NativeView, key: ByteString): void {
@@ -56,15 +121,26 @@ export function onKeyTimer(view: NativeView, key: ByteString): void {
   const expiry = view.records.edit<Expiry>(`#ttl/${key}`);
   expiry.timerMs = undefined;
   if (view.matches(key, 'mod', expiry.revision)) {
-    if (expiry.endsMs > view.nowMs)
-      return view.timers.arm(expiry, expiry.endsMs, kindOf(expiry), subjectOf(expiry, key));
+    if (expiry.endsMs > view.nowMs) return arm(view, expiry, key);
     view.delete(key);
   }
   remove(view, expiry, key);
 }
 
 export function onLongKeyTimer(view: NativeView, alias: string): void {
-  onKeyTimer(view, latin1(view.records.body(aliasKey(alias))!));
+  onKeyTimer(view, aliasedKey(view, alias));
+}
+
+function arm(view: NativeView, expiry: Expiry, key: ByteString): void {
+  const timers = view.has('key-timers') ? view.keyTimers : view.timers;
+  timers.arm(expiry, expiry.endsMs, kindOf(expiry), subjectOf(expiry, key));
+}
+
+/** Either set may have the timer. The caller must edit or delete the record. */
+function disarm(view: NativeView, expiry: Expiry, key: ByteString): void {
+  for (const timers of [view.timers, view.keyTimers])
+    timers.delete(expiry.timerMs!, kindOf(expiry), subjectOf(expiry, key));
+  expiry.timerMs = undefined;
 }
 
 function newAlias(view: NativeView, key: ByteString): number | undefined {
@@ -80,5 +156,7 @@ function remove({ records }: NativeView, { alias }: Expiry, key: ByteString): vo
 }
 
 const aliasKey = (alias: number | string): ByteString => `#alias/${alias}`;
+const aliasedKey = ({ records }: NativeView, alias: string): ByteString =>
+  latin1(records.body(aliasKey(alias))!);
 const kindOf = ({ alias }: Expiry) => (alias === undefined ? timerKinds.key : timerKinds.longKey);
 const subjectOf = ({ alias }: Expiry, key: ByteString) => (alias === undefined ? key : `${alias}`);

@@ -1,7 +1,9 @@
 /** The store operations that read and write keys. Settings, `once` and schedules build on them. */
+import type { ByteString } from './byte-string.ts';
 import { applyChanges, changesShape, featureOfChanges } from './changes.ts';
 import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';
+import { removeExpired } from './key-expiry.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
 
@@ -63,11 +65,13 @@ export const write = rule({
     checkFence(view, holding);
     for (const { key, revision } of unchanged) {
       view.authorize('read', key);
+      removeExpired(view, [key]);
       if (!view.matches(key, 'mod', revision)) return false;
     }
     if (counters.some(({ key, value }) => readCounter(view, key) !== value)) return false;
     if (exists !== undefined) {
       view.authorize('read', exists);
+      removeExpired(view, [exists]);
       if (!view.exists(exists)) return false;
     }
     applyChanges(view, changes, blobs, completion && holding !== undefined);
@@ -87,3 +91,11 @@ export const deleteRange = rule({
     return null;
   },
 });
+
+/** The keys whose existence decides the result of a call, which may be malformed. */
+export function keysCheckedBy(name: string, args: unknown): ByteString[] {
+  if (name === getKey.name) return getKey.args(args) ? [args] : [];
+  if (name !== write.name || !write.args(args)) return [];
+  const keys = args.unchanged?.map(({ key }) => key) ?? [];
+  return args.exists === undefined ? keys : [...keys, args.exists];
+}

@@ -50,3 +50,6 @@ export function unescaped(part: string): string {
     return String.fromCharCode(Number.parseInt(digits, 16));
   });
 }
+
+/** The record of the store's global metadata. */
+export const formatKey = '#format';

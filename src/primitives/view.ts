@@ -76,6 +76,8 @@ export interface NativeView extends CommonView {
   readonly native: true;
   readonly records: Records;
   readonly timers: Timers;
+  /** Those of keys with a TTL, which would hold up the others. See `key-expiry.ts`. */
+  readonly keyTimers: Timers;
   /** The latest revision. */
   readonly revision: number;
   /** The caller's name; empty without authentication. */
@@ -96,6 +98,8 @@ export interface NativeView extends CommonView {
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
   /** Only for `respond`: whether a lock is known to have one key, or at most `permits` of which none states another number. */
   admitsAll(prefix: ByteString, permits: number): boolean;
+  /** Writes the buffered removals of expired keys at a revision of their own. */
+  commitRemovals(): void;
   hasLease(lease: string): boolean;
   grantLease(lease: string, ttlSeconds: number): void;
   /** Grants a free lock without writing its key. Returns false if the key must be written. */

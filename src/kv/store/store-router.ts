@@ -24,6 +24,7 @@ import { leaderRequestKinds, type Proposer } from '../proposer.ts';
 import { UsageCensus } from '../space/usage-census.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 import { Downtime } from './downtime.ts';
+import type { ExpiredReads } from './expired-reads.ts';
 import { decodeForwarded, encodeForwarded } from './forwarded-request.ts';
 import { GroupCommit, operationsIn } from './group-commit.ts';
 import { StoreService } from './store-service.ts';
@@ -77,6 +78,7 @@ export class StoreRouter {
       requestBytesMax,
       tickMs: { min: 5, max: 5_000 },
       isLeader: () => proposer.leadership.isLeader,
+      isTimeKnown: () => this.#downtime.isCurrent,
       advanced: () => this.#downtime.start(),
       supports: (release) => member.engine.knows(release),
       isRuledOut: (release) =>
@@ -107,6 +109,10 @@ export class StoreRouter {
   /** The cluster time. */
   get nowMs(): number {
     return this.#service.nowMs;
+  }
+
+  get expiredReads(): ExpiredReads {
+    return this.#service.expiredReads;
   }
 
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
@@ -217,6 +223,9 @@ export class StoreRouter {
     { caller, signal, timeoutMs }: CallOptions,
   ): Promise<AppliedBatch | undefined> {
     const { proposer } = this.#init;
+    // It carries no time, so the member that serves the read proposes it.
+    if (command.action === 'expire')
+      return proposer.propose(command, { signal, timeoutMs, asMember: true });
     const { isLeader, term } = proposer.leadership;
     if (!isLeader) return Promise.reject(notLeader());
     return proposer.propose(command, { caller, signal, timeoutMs, requiredTerm: term });

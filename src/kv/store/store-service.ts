@@ -3,6 +3,7 @@
  * and, on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
  */
 
+import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { featuresOf, latestRelease, minimumLevel, type Release } from '../../base/features.ts';
 import { lowLevelError } from '../../base/minimum-level.ts';
@@ -12,10 +13,12 @@ import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { Lane } from '../../ports/scheduler.ts';
 import { sleep } from '../../ports/sleep.ts';
+import { keysCheckedBy } from '../../primitives/keys.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import {
   callShape,
+  commandsShape,
   decodeMessage,
   encodeResponse,
   messageKinds,
@@ -31,6 +34,7 @@ import type { CallOptions } from '../api.ts';
 import type { KvMachine } from '../machine.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import { DropLog } from './drop-log.ts';
+import { ExpiredReads } from './expired-reads.ts';
 import { LongPolls, type Poll } from './long-polls.ts';
 import { addAgain, WaitSessions } from './wait-sessions.ts';
 
@@ -43,6 +47,8 @@ export interface StoreHost {
   /** The minimum interval between ticks, and the maximum while a timer is due soon. */
   readonly tickMs: { readonly min: number; readonly max: number };
   isLeader(): boolean;
+  /** Whether the downtime before this process's start has been counted. */
+  isTimeKnown(): boolean;
   /** Called after each log entry, once the store has switched to native commands. */
   advanced(): void;
   /** Whether every member supports a release. */
@@ -73,7 +79,11 @@ const featureWait = { times: 60, eachMs: 25, afterStartMs: 4_000 };
 
 const isListing = (call: WireCall): boolean => call[0] === listItems.name;
 
+const checkedKeys = (calls: readonly WireCall[]) =>
+  withoutAdditions(() => calls.flatMap((call) => keysCheckedBy(call[0], call[1])));
+
 export class StoreService {
+  readonly expiredReads: ExpiredReads;
   readonly #host: StoreHost;
   readonly #time: ClusterClock;
   readonly #polls: LongPolls;
@@ -94,6 +104,17 @@ export class StoreService {
     this.#host = host;
     this.#startedMs = clock.monotonicMs();
     this.#time = new ClusterClock(clock);
+    this.expiredReads = new ExpiredReads({
+      machine,
+      clock,
+      // A tick can be due a fraction of a millisecond later, which a manual clock may never reach.
+      nowMs: () => Math.max(this.#time.nowMs - 1, this.#loggedMs ?? 0),
+      isTimeKnown: () => host.isTimeKnown(),
+      canExpire: () => this.#hasKeyTimers,
+      propose: (command, options) => host.propose(command, options),
+      readIndex: (options) => host.readIndex(options),
+      checkReadable: () => this.#checkReadable(),
+    });
     this.#listings = new Lane(clock);
     this.#polls = new LongPolls(clock);
     this.#waitMsMax = Math.min(host.tickMs.max, timerDelayMsMax);
@@ -107,6 +128,7 @@ export class StoreService {
     machine.store.onApplied = (notified) => {
       for (const channel of notified) this.#polls.notify(channel);
       this.#advance();
+      this.expiredReads.applied();
     };
     this.#stopListening = machine.onReplaced(() => this.#advance());
     this.#advance();
@@ -169,14 +191,24 @@ export class StoreService {
     // Native commands are off; the client may have seen them on a cluster that was since replaced.
     if (machine.store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
     this.#ledSinceRevision ??= machine.model.revision;
+    // Without that behaviour, the rules take an expired key that is still stored for a live one.
+    if (!this.#hasKeyTimers && machine.store.expired.mayExist(machine.store.format.nowMs)) {
+      const { calls } = withoutAdditions(() => decodeMessage(batch, commandsShape).header);
+      await this.expiredReads.beforeKeys(checkedKeys(calls), options);
+    }
     const applied = await this.#propose('commands', options, batch);
     this.#checkReadable(true);
     return machine.store.respond(applied, this.#time.nowMs);
   }
 
+  get #hasKeyTimers(): boolean {
+    return this.#host.supports(releaseOf('key-timers'));
+  }
+
   async #query(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { calls } = decodeMessage(request, queriesShape).header;
     await this.#host.readIndex(options);
+    if (this.expiredReads.mayWait) await this.expiredReads.beforeKeys(checkedKeys(calls), options);
     if (!calls.some(isListing)) return this.read(calls, options.caller);
     return await this.#listings.run(() => {
       if (options.signal?.aborted === true)

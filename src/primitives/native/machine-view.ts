@@ -17,6 +17,7 @@ import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
 import type { Drop, Lifetime, NativeView } from '../view.ts';
 import { EntryBudget, keyChangeBytes, rangeScanBytes } from './entry-budget.ts';
+import { ExpiredKeys } from './expired-keys.ts';
 import { FastLocks, type Holder } from './fast-locks.ts';
 import { KeyCache } from './key-cache.ts';
 
@@ -42,6 +43,8 @@ export class MachineView implements NativeView {
   readonly native = true;
   readonly records: Records;
   readonly timers: Timers;
+  readonly keyTimers: Timers;
+  readonly expired: ExpiredKeys;
   readonly locks: FastLocks;
   readonly budget: EntryBudget;
   readonly cache = new KeyCache();
@@ -74,6 +77,8 @@ export class MachineView implements NativeView {
     this.#state = state;
     this.records = records;
     this.timers = new Timers(records);
+    this.keyTimers = new Timers(records, '#key-timers');
+    this.expired = new ExpiredKeys(this, state.model);
     this.budget = new EntryBudget(records);
     this.locks = new FastLocks(state.model, records);
   }
@@ -257,6 +262,12 @@ export class MachineView implements NativeView {
     if (written !== undefined) this.cache.advance(this.revision, written);
     if (promoted !== undefined) this.locks.index.observe(events);
     this.#state.keysChanged(events);
+  }
+
+  commitRemovals(): void {
+    const { revision } = this;
+    this.commit();
+    if (this.revision !== revision) this.expired.removed();
   }
 
   rollback(): void {

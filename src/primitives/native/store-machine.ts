@@ -10,13 +10,16 @@ import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { AuthIdentity } from '../../mvcc/auth-rules.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
 import type { ByteString } from '../byte-string.ts';
+import { isMovingTimers, moveTimers } from '../key-expiry.ts';
 import { sessionKeys } from '../queue/claims.ts';
 import { onSessionEnd } from '../queue/work.ts';
-import { rejectRecordKey } from '../record-keys.ts';
+import { formatKey, rejectRecordKey } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
+import type { Timers } from '../records/timers.ts';
 import type { Drop } from '../view.ts';
 import { type AppliedBatch, BatchRunner } from './batch-runner.ts';
 import { sizeOf } from './entry-budget.ts';
+import type { ExpiredKeys } from './expired-keys.ts';
 import { type FastLocks, promoteAfterMs } from './fast-locks.ts';
 import type { LockRange } from './lock-access.ts';
 import { type KeyState, MachineView, spaceLevels } from './machine-view.ts';
@@ -28,9 +31,16 @@ import { needsResponder, ruleFor, rulesByName, timerHandlers } from './rule-tabl
 /**
  * The kinds of log entries, in the order of their numbers in the log. `finalize` switches the store
  * to native commands, and `activate` does so only if it was never used. `resume` is a tick after
- * the whole cluster was stopped.
+ * the whole cluster was stopped. `expire` removes the expired keys that a read waits for.
  */
-export const storeActions = ['commands', 'tick', 'activate', 'finalize', 'resume'] as const;
+export const storeActions = [
+  'commands',
+  'tick',
+  'activate',
+  'finalize',
+  'resume',
+  'expire',
+] as const;
 
 /** The format version of commands and records. Each log entry and the state carry it. */
 export const nativeVersion = 1;
@@ -73,7 +83,6 @@ interface Format {
   migrating?: ByteString | undefined;
 }
 
-const formatKey = '#format';
 const timersAtOnce = 1_000;
 /**
  * With release 0.4, a log entry fires at most `timers` timers, plus more if its batch
@@ -81,6 +90,8 @@ const timersAtOnce = 1_000;
  * here needs a new cluster feature.
  */
 const shortStep = { timers: 128, batchBytesPerTimer: 32, changesPerTimer: 6 };
+/** Keys have a share of their own in each entry. It is replicated like the numbers above. */
+const keyTimersPerTick = 512;
 const responseBytesMax = 2 ** 20;
 const noBlobs: readonly Uint8Array[] = [];
 export const ownPrefix = new TextEncoder().encode('quorate/');
@@ -88,6 +99,7 @@ export const ownPrefix = new TextEncoder().encode('quorate/');
 export class StoreMachine {
   readonly records: Records;
   readonly locks: FastLocks;
+  readonly expired: ExpiredKeys;
   /**
    * Called after each entry that may have changed time or state. It must call the host's code, timers
    * included, through `withAdditions`.
@@ -107,6 +119,7 @@ export class StoreMachine {
     this.#view = new MachineView(state, records);
     this.#view.reportDrop = (drop) => withAdditions(() => this.onDrop(drop));
     this.locks = this.#view.locks;
+    this.expired = this.#view.expired;
     this.#batches = new BatchRunner(this.#view, (error) => this.#tolerate(error));
   }
 
@@ -116,9 +129,14 @@ export class StoreMachine {
   }
 
   get nextTimerMs(): number | undefined {
-    const timerMs = this.#view.timers.nextMs;
-    const promotionMs = this.locks.nextPromotionMs;
-    return promotionMs === undefined ? timerMs : Math.min(promotionMs, timerMs ?? promotionMs);
+    const view = this.#view;
+    if (isMovingTimers(view)) return 0;
+    const nextMs = Math.min(
+      view.timers.nextMs ?? Infinity,
+      view.keyTimers.nextMs ?? Infinity,
+      this.locks.nextPromotionMs ?? Infinity,
+    );
+    return nextMs === Infinity ? undefined : nextMs;
   }
 
   /**
@@ -147,8 +165,7 @@ export class StoreMachine {
     if (action === 'finalize') rules.checkAdmin(identity);
     if (this.format === undefined) {
       if (action === 'commands') throw notFinalized();
-      if (action === 'tick' || action === 'resume' || (action === 'activate' && !this.isUnused))
-        return undefined;
+      if (action !== 'finalize' && !(action === 'activate' && this.isUnused)) return undefined;
       this.records.set<Format>(formatKey, {
         version: nativeVersion,
         nowMs,
@@ -156,6 +173,8 @@ export class StoreMachine {
         migrating: '',
       });
     }
+    if (action === 'expire')
+      return void this.#change(nowMs, command.space, () => this.expired.remove(command.batch));
     if (action === 'resume') this.#view.noteDowntime(this.format!.nowMs, nowMs);
     return this.#change(nowMs, command.space, (format) => {
       if (format.migrating !== undefined) {
@@ -179,6 +198,8 @@ export class StoreMachine {
   reset(): void {
     this.records.reset();
     this.#view.timers.reset();
+    this.#view.keyTimers.reset();
+    this.expired.reset();
     this.#view.cache.clear();
     this.#view.existingLeases.clear();
     this.locks.index.clear();
@@ -315,6 +336,7 @@ export class StoreMachine {
     const view = this.#view;
     const format = this.records.edit<Format>(formatKey);
     const changesBefore = this.records.changes;
+    this.expired.observe(format.nowMs);
     format.nowMs = Math.max(format.nowMs, nowMs);
     view.nowMs = format.nowMs;
     if (view.authorizedLeases.size > 0) view.authorizedLeases.clear();
@@ -324,6 +346,7 @@ export class StoreMachine {
       return change(format);
     } finally {
       format.changes += this.records.changes - changesBefore;
+      this.expired.observe(format.nowMs);
       // Deleted records free quota only once they are written back, so do that early when full.
       if (view.isFull) this.records.saveSome();
       this.records.age(view.nowMs);
@@ -345,16 +368,29 @@ export class StoreMachine {
       );
       changesMax = this.records.changes + left * shortStep.changesPerTimer;
     }
-    for (; left > 0 && this.records.changes < changesMax && !view.isOverBudget; left--) {
-      const timer = view.timers.takeDue(view.nowMs);
-      if (timer === undefined) break;
-      this.#guarded(() => timerHandlers[timer.kind](view, timer.subject));
+    this.#fire(view.timers, left, changesMax);
+    if (view.has('key-timers')) {
+      moveTimers(view);
+      this.#fire(view.keyTimers, batchBytes === 0 ? keyTimersPerTick : left, Infinity);
     }
     if ((this.locks.nextPromotionMs ?? Number.POSITIVE_INFINITY) <= view.nowMs)
       view.promote(
         this.locks.all().filter(({ sinceMs }) => sinceMs + promoteAfterMs <= view.nowMs),
       );
-    view.commit();
+    view.commitRemovals();
+  }
+
+  #fire(timers: Timers, count: number, changesMax: number): void {
+    const view = this.#view;
+    for (
+      let left = count;
+      left > 0 && this.records.changes < changesMax && !view.isOverBudget;
+      left--
+    ) {
+      const timer = timers.takeDue(view.nowMs);
+      if (timer === undefined) break;
+      this.#guarded(() => timerHandlers[timer.kind](view, timer.subject));
+    }
   }
 
   #report(error: unknown): void {

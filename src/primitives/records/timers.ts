@@ -24,13 +24,19 @@ export const timerKinds = {
 } as const;
 export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
 
+export interface Timer {
+  readonly atMs: number;
+  readonly kind: TimerKind;
+  readonly subject: ByteString;
+}
+
 export class Timers {
   readonly #set: SortedSet;
   /** Caches `nextMs`, which every log entry reads twice. Null if it is not known. */
   #nextMs: number | undefined | null = null;
 
-  constructor(records: Records) {
-    this.#set = new SortedSet(records, '#timers');
+  constructor(records: Records, root = '#timers') {
+    this.#set = new SortedSet(records, root);
   }
 
   /** When the earliest timer is due. */
@@ -72,6 +78,21 @@ export class Timers {
     }
     owner.timerMs = atMs;
     this.add(atMs, kind, subject);
+  }
+
+  /** Up to `limit` timers that are due by `untilMs`. `after` is empty, or the `next` of the previous page. */
+  page(
+    after: string,
+    limit: number,
+    untilMs: number,
+  ): { timers: Timer[]; next: string | undefined } {
+    const entries = this.#set.slice(after, limit).filter((each) => leadingNumber(each) <= untilMs);
+    const timers = entries.map((entry) => ({
+      atMs: leadingNumber(entry),
+      kind: entry[sortableLength] as TimerKind,
+      subject: entry.slice(sortableLength + 1),
+    }));
+    return { timers, next: entries[limit - 1] };
   }
 
   /** Removes and returns the earliest timer if it is due. */

@@ -39,9 +39,10 @@ export class MemoryBackend extends Backend {
       return memory.machine.model.read(request);
     },
     range: async (request) => {
-      const { machine } = this.#reach();
+      const { machine, service } = this.#reach();
+      if (service.expiredReads.mayWait) await service.expiredReads.beforeRange(request, {});
       this.#promoteLocks(request);
-      const keys = machine.model.range(request);
+      const keys = service.expiredReads.afterRange(request, machine.model.range(request));
       return coversRecords(machine, request)
         ? withRecords(machine, request, keys, async () => {})
         : keys;

@@ -73,6 +73,7 @@ export class MemoryCluster {
       requestBytesMax: embeddedRequestBytesMax,
       tickMs: { min: 0, max: Number.POSITIVE_INFINITY },
       isLeader: () => true,
+      isTimeKnown: () => true,
       supports: (release) => hasRelease(this.features, release),
       isRuledOut: (release) => !hasRelease(this.features, release),
       advanced: () => {},

@@ -20,6 +20,7 @@ function member(overrides: Partial<StoreHost> = {}, t = rig()) {
     requestBytesMax: 1_000,
     tickMs: { min: 5, max: 1_000 },
     isLeader: () => true,
+    isTimeKnown: () => true,
     supports: () => true,
     isRuledOut: () => true,
     advanced: () => {},

@@ -5,7 +5,7 @@
 import { expect, it } from 'vitest';
 import { awaitItems } from '../../../src/primitives/queue/awaiting.ts';
 import { itemOutcomes } from '../../../src/primitives/queue/inspect.ts';
-import { MembershipWorld } from '../support/simulation/membership-world.ts';
+import { MembershipWorld, peersOf } from '../support/simulation/membership-world.ts';
 
 const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;
@@ -73,6 +73,22 @@ it('cluster downtime counts once towards TTLs and rate-limit windows, and not to
   const { store } = (await w.cluster('abc'))[2]!;
   const values = await w.run(Promise.all(['short', 'long', 'new'].map((key) => store.get(key))));
   expect(values).toEqual([undefined, 'value', 'value']);
+});
+
+it('the first reads after a restart miss the keys that have expired meanwhile, on every member', async () => {
+  const w = new MembershipWorld();
+  const before = (await w.cluster('abc'))[0]!.store;
+  const keys = Array.from({ length: 3_000 }, (_, at) => `visit/${at}`);
+  await w.run(Promise.all(keys.map((key) => before.put(key, '', { ttlMs: minuteMs }))));
+  for (const at of [0, 1, 2]) await w.run(before.put(`code/${at}`, '', { ttlMs: 2 * minuteMs }));
+  await w.pass(1_000);
+  await stopFor(w, 'abc', 3 * minuteMs);
+  const peers = peersOf('abc');
+  const reads = peers.map(async ({ name }, at) => {
+    const { store } = await w.start(name, { peers });
+    return Promise.all([store.get(`code/${at}`), Array.fromAsync(store.entries({ limit: 1 }))]);
+  });
+  expect(await w.run(Promise.all(reads))).toEqual(Array(3).fill([undefined, []]));
 });
 
 it('cluster downtime does not time out the item that a connected worker is running', async () => {

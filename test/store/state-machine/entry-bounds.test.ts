@@ -154,7 +154,7 @@ describe('applying a log entry, whose cost must stay bounded', () => {
       ['write', { changes: { deletes: [keys[0]] } }, 0],
       ['put', [keys[1], 500], 1],
     ]);
-    expect(t.rows().find(([key]) => key === '#timers')![1].length).toBeLessThan(100);
+    expect(t.rows().find(([key]) => key === '#key-timers')![1].length).toBeLessThan(100);
     t.tick(100);
     expect(t.machine.model.keyCount).toBe(1);
     t.tick(400);

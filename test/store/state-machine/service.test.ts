@@ -36,6 +36,7 @@ function member(features = allFeatures) {
     requestBytesMax: 100_000,
     tickMs: { min: 5, max: 1_000 },
     isLeader: () => true,
+    isTimeKnown: () => true,
     supports: () => true,
     isRuledOut: () => true,
     advanced: () => {},

@@ -92,7 +92,8 @@ it('flushes exactly the state at the requested log index, although commands ran 
 });
 
 it.each([
-  ['this release', allFeatures, 128],
+  ['this release', allFeatures, 512],
+  ['0.8', featuresBefore('release-0.9'), 128],
   ['earlier releases', featuresBefore('release-0.4'), 1_000],
 ])(
   'expires a bounded number of keys per log entry, for entries written by %s',
