@@ -33,7 +33,7 @@ class DigestsController {
 }
 
 @Module({
-  imports: [QuorateModule.registerQueue({ name: 'digests', schedules: true })],
+  imports: [QuorateModule.registerQueue({ name: 'digests' })],
   controllers: [DigestsController],
   providers: [DigestsProcessor],
 })

@@ -133,7 +133,7 @@ export async function applyToAll(
 }
 
 export function schedulesOf(core: Core, queue: string): Schedules<Uint8Array> {
-  return new Queue(core, queue, bytes, { schedules: true }).schedules;
+  return new Queue(core, queue, bytes, {}).schedules;
 }
 
 /** @throws QuorateError `item-not-found` */

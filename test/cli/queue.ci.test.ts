@@ -157,10 +157,10 @@ test('`quorate queue` lists the states if --all takes the next flag for its valu
 test('`quorate queue` lists, pauses and resumes stored schedules', async () => {
   const { store, flags } = await deploy('embedded');
   const { text, json, fails } = cli(flags);
-  const { schedules } = store.queue('a/é', undefined, { schedules: true });
+  const { schedules } = store.queue('a/é');
   await schedules.put('ada', 1, { cron: '0 9 * * 1', timeZone: 'Asia/Tokyo' });
   await schedules.put('bob\u001b', 2, { everyMs: 60_000 });
-  await store.queue('a', undefined, { schedules: true }).schedules.put('x', 3, { everyMs: 60_000 });
+  await store.queue('a').schedules.put('x', 3, { everyMs: 60_000 });
   await text('queue pause a/é ada');
   const listed = await text('queue schedules');
   expect(listed).toMatch(/a\/é +ada +0 9 \* \* 1 \(Asia\/Tokyo\) +paused.*every 60s.*\na +x/s);

@@ -90,7 +90,7 @@ test.each(kinds)(
 
 test('the console finds a queue that has only schedules, and pages, pauses and resumes those', async () => {
   const { store, url } = await deploy('embedded');
-  const { schedules } = store.queue(name, undefined, { schedules: true });
+  const { schedules } = store.queue(name);
   const ids = [markup, ...Array.from({ length: 21 }, (_, at) => `user/${10 + at}`)];
   await Promise.all(ids.map((id) => schedules.put(id, 1, { cron: '0 9 * * 1' })));
   const page = await pages.open(`${url}#/queues`);

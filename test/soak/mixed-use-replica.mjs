@@ -22,7 +22,7 @@ await runService(options, async ({ store, server }) => {
   const receipts = store.queue('receipts', json());
   const orders = store.workflow('orders');
   const pages = store.sharedCache('pages', json(), { bytesMax: 4 * 2 ** 20 });
-  const reminders = store.queue('reminders', json(), { schedules: true });
+  const reminders = store.queue('reminders', json());
   const till = await store.machine(
     'till',
     machine({

@@ -63,8 +63,8 @@ export interface QueueOptions {
   readonly keepCompleted?: Retention;
   /** Retention of failed items. Default: until they are retried or discarded. */
   readonly keepFailed?: Retention;
-  /** Enables `queue.schedules`, whose items this object's workers then push. Default false. */
-  readonly schedules?: boolean;
+  /** Has no effect: every queue has `schedules`. Default true. @hidden */
+  readonly schedules?: true;
 }
 
 /** Options of `push()`. */
@@ -108,7 +108,7 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   rateLimit: readRate,
   keepCompleted: retentionNames,
   keepFailed: retentionNames,
-  schedules: 'boolean',
+  schedules: [true],
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
   delayMs: 'number',
@@ -135,7 +135,6 @@ export interface QueueConfig {
   readonly jitter: number;
   readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
-  readonly hasSchedules: boolean;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
 }
@@ -184,7 +183,6 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     jitter,
     pushIds: options.pushIds,
     abandonAfterMs: ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
-    hasSchedules: options.schedules ?? false,
     settings: stored.length === 0 ? undefined : Object.fromEntries(stored),
   };
 }

@@ -1,13 +1,14 @@
 /** Prometheus metrics of schedules and queues, read on each scrape. Names and labels are public. */
 import { Counter, Gauge, type Registry } from '../../member/monitoring/prometheus.ts';
 import { nextSlice } from '../../ports/sleep.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { LiveRegistry } from '../backends/live-registry.ts';
 import { addMachineMetrics } from '../machines/metrics.ts';
 import { allQueues } from '../queues/item-info.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { type Job, jobsOf } from '../schedules/jobs.ts';
-import { ScheduleTable } from '../stored-schedules/table.ts';
+import { ScheduleTable, scheduledQueues } from '../stored-schedules/table.ts';
 import { addLocalMetrics } from './local-metrics.ts';
 import { slicedRegistry } from './sliced-registry.ts';
 
@@ -96,14 +97,19 @@ export function storeRegistry(core: Core): Registry {
 }
 
 function addStoredSchedules(core: Core, registry: Registry): void {
-  const ofOverdue = source(core, registry, (options) =>
-    Promise.all(
-      Array.from(core.scheduledQueues, async (queue) => ({
+  const ofOverdue = source(core, registry, async (options) => {
+    // A role may be limited to the queues that this store uses.
+    const stored = await scheduledQueues(core, options).catch((error: unknown) => {
+      if (hasCode(error, 'access-denied')) return [];
+      throw error;
+    });
+    return Promise.all(
+      Array.from(new Set([...core.scheduledQueues, ...stored]), async (queue) => ({
         queue,
         ...(await new ScheduleTable(core, queue).overdue(options)),
       })),
-    ),
-  );
+    );
+  });
   ofOverdue(
     'queue_schedules_overdue',
     'Stored schedules whose due time has passed without a push.',

@@ -119,10 +119,9 @@ export class Queue<Value, Given = Value> {
       format: this.#format,
     };
     this.#settings = new StoredSettings(this.#context);
-    if (config.hasSchedules) core.scheduledQueues.add(name);
   }
 
-  /** The queue's stored schedules. @throws QuorateError `invalid-config` without the option `schedules` */
+  /** The queue's stored schedules. Any of its workers pushes their items. */
   get schedules(): Schedules<Value, Given> {
     this.#schedules ??= new Schedules(this.#context, this.#format);
     return this.#schedules;
@@ -233,7 +232,7 @@ export class Queue<Value, Given = Value> {
         Promise.all([
           worker.run(),
           ...hooks.map((hook) => hookWorker(this.#context, hook, shared).run()),
-          this.#context.hasSchedules && runSchedules(this.#context, quit),
+          runSchedules(this.#context, quit),
         ]),
       );
     } catch (error) {

@@ -49,7 +49,7 @@ export class Core {
   /** Each worker of this store, as a test of whether it is running an item. */
   readonly workers = new Set<(queue: string, id: string) => boolean>();
   readonly work = new StoreWork();
-  /** The queues that were opened with `schedules`, for the metrics. */
+  /** The queues whose stored schedules this store has used, for the metrics. */
   readonly scheduledQueues = new Set<string>();
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();

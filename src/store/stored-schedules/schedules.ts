@@ -32,11 +32,7 @@ export class Schedules<Value, Given = Value> {
 
   /** Use `Queue.schedules`. @internal */
   constructor(context: QueueContext<Value>, format: Format<Value, Given>) {
-    if (!context.hasSchedules)
-      throw new QuorateError(
-        'invalid-config',
-        `queue "${context.name}" has no schedules: open it with \`schedules: true\`, also wherever its workers run`,
-      );
+    context.core.scheduledQueues.add(context.name);
     this.#context = context;
     this.#format = format;
     this.#table = new ScheduleTable(context.core, context.name);

@@ -163,12 +163,15 @@ function dueOf(key: string): Due {
 }
 
 /** The names of the queues that have schedules or a worker for them, with one read for each. */
-export async function scheduledQueues({ client }: Core): Promise<string[]> {
+export async function scheduledQueues(
+  { client }: Core,
+  limits: CallOptions = {},
+): Promise<string[]> {
   const prefix = keyBytes(`${ownPrefix}stored-schedule/`);
   const options = { end: prefixEnd(prefix)!, limit: 1, keysOnly: true };
   const names: string[] = [];
   for (let from = prefix; ;) {
-    const [first] = (await client.page(rangeRequest(from, options))).kvs;
+    const [first] = (await client.page(rangeRequest(from, options), limits)).kvs;
     if (first === undefined) return names;
     const name = nameOfWire(latin1(first.key, prefix.length).split('/', 1)[0]!);
     names.push(name);

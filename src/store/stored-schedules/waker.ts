@@ -3,6 +3,7 @@
  * that, only to save work: firing a schedule early, twice or concurrently is harmless.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
 import { getItem } from '../../primitives/queue/inspect.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
 import { hasCode } from '../backends/calls/failures.ts';
@@ -22,6 +23,8 @@ const firedAtOnce = 32;
 const firstPageSize = 2;
 /** Timers do not follow the wall clock, so a long wait reads it again at this interval. */
 const recheckMs = 30_000;
+/** How soon a worker notices that its role has gained access. */
+const deniedMs = 60_000;
 
 /** Resolves once `quit` has fired, and another worker can take over. */
 export async function runSchedules(context: QueueContext, quit: CancelSignal): Promise<void> {
@@ -29,6 +32,8 @@ export async function runSchedules(context: QueueContext, quit: CancelSignal): P
   const table = new ScheduleTable(core, name);
   const task = { action: 'push scheduled items', fields: { queue: name }, signal: quit };
   await core.client.persist(task, async () => {
+    await untilScheduled(context, table, quit);
+    core.scheduledQueues.add(name);
     const held = await campaign(core, table.leadKey, quit);
     try {
       await new Waker(context, table, held.signal).run();
@@ -36,6 +41,28 @@ export async function runSchedules(context: QueueContext, quit: CancelSignal): P
       await held.release();
     }
   });
+}
+
+/** Most queues have no schedules, and their workers then need neither a session nor a lock. */
+async function untilScheduled(
+  { core, name }: QueueContext,
+  table: ScheduleTable,
+  signal: CancelSignal,
+): Promise<void> {
+  const { key, rangeEnd: end } = table.indexRange;
+  const first = rangeRequest(key, { end, limit: 1, keysOnly: true });
+  for (let level: 'info' | 'debug' = 'info'; ; level = 'debug')
+    try {
+      const { kvs, revision: after } = await core.client.range(first, { signal });
+      if (kvs.length > 0) return;
+      for await (const _ of changesOf(core.client, table.indexRange, { signal, after })) return;
+    } catch (err) {
+      if (hasCode(err, 'compacted')) continue;
+      if (!hasCode(err, 'access-denied')) throw err;
+      const text = 'this worker may not read stored schedules, and leaves them to other workers';
+      core.logger[level]({ err, queue: name }, text);
+      await core.client.rest(deniedMs, signal);
+    }
 }
 
 class Waker {

@@ -118,7 +118,7 @@ const classes = {
     },
   }),
   Schedules: methods({
-    open: (store) => store.queue('other', json(), { schedules: true }).schedules,
+    open: (store) => store.queue('other', json()).schedules,
     effects: {
       put: (schedules) => schedules.put('a', 1, { everyMs: 1_000 }),
       pause: (schedules) => schedules.pause('a'),

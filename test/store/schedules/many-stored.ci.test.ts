@@ -5,7 +5,7 @@ import { numbers, rig } from '../support/rig.ts';
 
 it('a tenth of the schedules are due at once, and other calls pass between them', async () => {
   const dueCount = sized({ short: 1_000, full: 10_000 });
-  const t = rig('native', { schedules: true });
+  const t = rig('native');
   for (let from = 0; from < 10 * dueCount; from += 500)
     await Promise.all(
       numbers(500).map((at) =>

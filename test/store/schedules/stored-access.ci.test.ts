@@ -33,7 +33,7 @@ it('needs only the documented prefix, and a worker without it still processes it
       user: { name, password: 'test' },
     });
     onTestFinished(() => store.close());
-    return store.queue('q', json(), { schedules: true });
+    return store.queue('q', json());
   };
   const [plain, full] = [login('plain'), login('full')];
   const seen: unknown[] = [];
@@ -41,9 +41,9 @@ it('needs only the documented prefix, and a worker without it still processes it
   await rejects(plain.schedules.put('a', 'denied', { everyMs: 1_000 }), 'access-denied');
   await rejects(plain.schedules.list().next(), 'access-denied');
   await plain.push('pushed');
-  await until('an item and a warning', () => seen.length > 0 && warnings.length > 0);
+  await until('an item', () => seen.length > 0);
   await full.schedules.put('a', 'scheduled', { everyMs: 1_000, limit: 2 });
   void full.work((value) => void seen.push(value));
   await until('both due times', () => seen.length === 3);
-  expect(seen).toEqual(['pushed', 'scheduled', 'scheduled']);
+  expect([seen, warnings]).toEqual([['pushed', 'scheduled', 'scheduled'], []]);
 });

@@ -16,10 +16,10 @@ const idAt = (offsetMs: number, id = 'a') => `${id}@${at(offsetMs).toISOString()
 const idsAt = (...seconds: number[]) => seconds.map((each) => idAt(each * 1_000));
 
 function setUp(options: QueueOptions = {}) {
-  const t = rig('native', { schedules: true, ...options });
+  const t = rig('native', options);
   const open = () => {
     const store = t.cluster.open();
-    return { store, queue: store.queue('q', json(), { schedules: true, ...options }) };
+    return { store, queue: store.queue('q', json(), options) };
   };
   const work = (queue = t.queue, options = {}) =>
     void queue.work((_, run) => void t.seen.push(run.id), options);
@@ -228,7 +228,7 @@ describe('put()', () => {
 
   it('gives items the version of the code that wrote the payload', async () => {
     const t = setUp();
-    const newer = t.other.queue('q', json(), { schedules: true, version: 2 });
+    const newer = t.other.queue('q', json(), { version: 2 });
     await newer.schedules.put('a', 1, { everyMs: 1_000 });
     t.work();
     await t.pass(1_000);
@@ -257,14 +257,18 @@ describe('put()', () => {
     await rejects(setUp().schedules.put('a', 1, options as never), 'invalid-config', mention);
   });
 
-  it('rejects a large payload, a long id, plain etcd and a queue without the option', async () => {
+  it('rejects a large payload, a long id, plain etcd and `schedules: false`', async () => {
     const t = setUp();
     const every = { everyMs: 1_000 };
     await rejects(t.schedules.put('a', 'x'.repeat(4_095), every), 'value-too-large', '4097');
     await rejects(t.schedules.put('é'.repeat(451), 1, every), 'invalid-name', '900');
     await rejects(t.schedules.put('', 1, every), 'invalid-name', 'empty');
-    await rejects(() => t.remote.schedules, 'invalid-config', 'schedules: true');
-    const { queue } = rig('optimistic', { schedules: true });
+    await rejects(
+      () => t.store.queue('q', json(), { schedules: false as never }),
+      'invalid-config',
+      'schedules',
+    );
+    const { queue } = rig('optimistic');
     await rejects(queue.schedules.put('a', 1, every), 'native-store-required', 'schedules');
     const id = '/'.repeat(900);
     await t.schedules.put(id, 'x'.repeat(4_094), every);
@@ -296,7 +300,7 @@ it('list() pages by id, within a prefix, and tolerates a payload of another form
   const t = setUp();
   const ids = [...numbers(450).map((n) => `b/${1_000 + n}`), 'b/é', 'c'];
   await Promise.all(ids.map((id) => t.schedules.put(id, 1, { everyMs: hour })));
-  await t.other.queue('q', text, { schedules: true }).schedules.put('a', '{', { everyMs: hour });
+  await t.other.queue('q', text).schedules.put('a', '{', { everyMs: hour });
   const listed = async (options = {}) => (await all(t.schedules.list(options))).map(({ id }) => id);
   expect(await listed()).toEqual(['a', ...ids]);
   expect(await listed({ prefix: 'b/', after: 'a' })).toEqual(ids.slice(0, -1));
@@ -320,18 +324,17 @@ describe('the workers', () => {
     expect(t.seen).toEqual(idsAt(10, 20));
   });
 
-  it('push nothing without the option, or after their signal, and the metrics say so', async () => {
+  it('push nothing after their signal, and the metrics say so', async () => {
     const t = setUp();
     const stop = new AbortController();
     await t.schedules.put('a', 1, { everyMs: 1_000 });
     await t.schedules.put('b', 1, { everyMs: hour });
     const working = t.queue.work(() => {}, { signal: stop.signal });
-    void t.remote.work(() => {});
     await t.pass(1_500);
     expect(await t.store.metrics()).toContain('quorate_queue_schedules_overdue{queue="q"} 0');
     stop.abort();
     await t.within(5_500, working);
-    const metrics = await t.store.metrics();
+    const metrics = await t.other.metrics();
     expect(metrics).toContain('quorate_queue_schedules_overdue{queue="q"} 1');
     expect(metrics).toContain('quorate_queue_schedules_overdue_seconds{queue="q"} 5');
     expect(t.logged()).toEqual([]);
@@ -355,14 +358,26 @@ describe('the workers', () => {
     expect(t.seen).toEqual(idsAt(10, 30, 40));
   });
 
-  it('process items, and warn, if they may not read the schedules', async () => {
+  it('process items if they may not read the schedules, and push once they may', async () => {
     const t = setUp();
-    t.inject('range', failing('access-denied'), Infinity);
+    await t.remote.schedules.put('a', 1, { everyMs: 50_000 });
+    t.inject('range', failing('access-denied'));
     t.work();
     const id = await t.remote.push(1);
     await t.pass(10_000);
     expect(t.seen).toEqual([id]);
-    expect(t.logged()).toMatchObject([{ queue: 'q', err: { code: 'access-denied' } }]);
+    await t.pass(50_000);
+    expect([t.seen, t.logged()]).toEqual([[id, idAt(50_000)], []]);
+  });
+
+  it('hold no election until the queue has a schedule', async () => {
+    const t = setUp();
+    t.work();
+    await t.pass(hour);
+    expect([t.cluster.memory.machine.model.keyCount, t.sent('range')]).toEqual([0, 1]);
+    await t.remote.schedules.put('a', 1, { everyMs: 1_000 });
+    await t.pass(1_000);
+    expect(t.seen).toEqual([idAt(hour + 1_000)]);
   });
 
   it('find a schedule that was put in history that is compacted before they see it', async () => {
