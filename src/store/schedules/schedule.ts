@@ -11,6 +11,7 @@ import { campaign } from '../locks/lead.ts';
 import type { Core } from '../runtime/core.ts';
 import { perStore } from '../runtime/per-store.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { checkPattern, checkTimeZone } from './ambiguity.ts';
 import { JobRunner } from './job-runner.ts';
 import {
   type JobDefinition,
@@ -50,6 +51,8 @@ export class Schedule {
     const { timeoutMs, pushIds } = options;
     checkNumber('timeoutMs', timeoutMs, { min: 1 });
     const times = new Timetable(cron, timeZone);
+    checkPattern(times);
+    checkTimeZone(timeZone);
     this.#job = { name, times, work, missed, attempts, timeoutMs, pushIds };
     this.#register();
     const unlisten = whenFired([signal, core.phase.signal('interrupted')], (reason) =>

@@ -137,6 +137,19 @@ function offsetFormatOf(timeZone: string): Intl.DateTimeFormat {
   return timeZone ? kept(offsetFormats, timeZone, create) : create();
 }
 
+/** Whether two names, such as `Asia/Calcutta` and `Asia/Kolkata`, are those of one zone. */
+export function isSameZone(first: string | undefined, second: string | undefined): boolean {
+  if (first === second || !first || !second) return first === second;
+  const idOf = (name: string) => offsetFormatOf(name).resolvedOptions().timeZone;
+  try {
+    return idOf(first) === idOf(second);
+  } catch (error) {
+    // A stored zone that this process's Node lacks.
+    if (error instanceof RangeError) return false;
+    throw error;
+  }
+}
+
 /** For patterns that are read from records. @throws QuorateError `invalid-config` */
 export function timetableOf(pattern: string, timeZone: string): Timetable {
   const create = () => new Timetable(pattern, timeZone);

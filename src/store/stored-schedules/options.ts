@@ -30,11 +30,11 @@ export interface PutScheduleOptions extends WriteOptions, ScheduledItemOptions {
   readonly timeZone?: string | undefined;
   /** The interval, from 1,000. It counts from `startAt`, or else from this call. Default: none. */
   readonly everyMs?: number | undefined;
-  /** No time before this one is due. Default: now. */
+  /** No time before this one is due. For a new schedule, it may be up to a minute ago. Default: now. */
   readonly startAt?: Date | number | undefined;
   /** No time after this one is due. Default: none. */
   readonly endAt?: Date | number | undefined;
-  /** The most items to push with this timing. Default Infinity. */
+  /** The most items to push, also across changes of the timing. Default Infinity. */
   readonly limit?: number | undefined;
   /** Pushes even while the previous item is unfinished. Default false. */
   readonly overlap?: boolean | undefined;
@@ -72,9 +72,9 @@ export interface StoredSchedule<Value> extends ScheduledItemOptions {
   readonly lastAt: Date | undefined;
   /** The id of the latest item. */
   readonly lastItemId: string | undefined;
-  /** How many items it has pushed since its timing was set. */
+  /** How many items it has pushed. */
   readonly pushed: number;
-  /** How many times it has skipped since then, because the previous item was unfinished. */
+  /** How many times it has skipped, because the previous item was unfinished. */
   readonly skipped: number;
 }
 

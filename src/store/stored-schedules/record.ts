@@ -3,10 +3,11 @@
  * time, and otherwise paused or ended. Its due times only move forward, unless clocks differ by over an hour.
  * The stored layout must stay compatible.
  */
-import { stringifyJson } from '../../base/json.ts';
+import { wrongValue } from '../../base/known-options.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
+import { checkPattern, checkTimeZone } from '../schedules/ambiguity.ts';
 import { lateMsMax } from '../schedules/due-times.ts';
-import { type Timetable, timetableOf } from '../schedules/timetable.ts';
+import { isSameZone, type Timetable, timetableOf } from '../schedules/timetable.ts';
 
 /** What decides the due times: `cron` with its `timeZone`, or `everyMs`. */
 export interface Timing {
@@ -30,7 +31,7 @@ export interface Settings {
 
 export interface ScheduleRecord {
   readonly settings: Settings;
-  /** When the timing was set. The counts start then. */
+  /** When the timing was set. */
   readonly sinceMs: number;
   readonly pushed: number;
   readonly skipped: number;
@@ -55,17 +56,47 @@ export function timesOf({ cron, timeZone, everyMs, startMs }: Timing, sinceMs: n
   return timetableOf(cron!, timeZone!);
 }
 
-/** With unchanged timing, the next time stays even if it is overdue. A pause always stays. */
+/**
+ * With unchanged timing, the next time stays even if it is overdue. A pause and the counts always stay.
+ * @throws QuorateError `invalid-config`
+ */
 export function afterPut(
   old: ScheduleRecord | undefined,
   settings: Settings,
   nowMs: number,
 ): ScheduleRecord {
-  if (old === undefined || stringifyJson(old.settings.timing) !== stringifyJson(settings.timing))
-    return continued({ ...old, settings, sinceMs: nowMs, pushed: 0, skipped: 0 }, nowMs);
-  const record = { ...old, settings };
+  checkChanges(old?.settings.timing, settings.timing);
+  if (old === undefined) return created(settings, nowMs);
+  const { timing } = old.settings;
+  if (!isSameTiming(timing, settings.timing))
+    return continued({ ...old, settings, sinceMs: nowMs }, nowMs);
+  // The stored spelling stays, because release 0.8 compares the text.
+  const record = { ...old, settings: { ...settings, timing } };
   if (isAhead(old, nowMs)) return continued(record, nowMs);
   return old.nextMs === undefined ? continued(record, nowMs) : withNext(record, old.nextMs);
+}
+
+/** A stored pattern or zone can always be put again, as every instance may do at startup. */
+function checkChanges(old: Timing | undefined, { cron, timeZone }: Timing): void {
+  if (cron === undefined) return;
+  if (timeZone !== old?.timeZone) checkTimeZone(timeZone!);
+  if (cron === old?.cron) return;
+  const times = timetableOf(cron, timeZone!);
+  checkPattern(times);
+  if (times.next(0) === undefined) throw wrongValue('cron', cron, 'a pattern that matches a date');
+}
+
+function isSameTiming(old: Timing, { cron, timeZone, everyMs, startMs }: Timing): boolean {
+  const isSame = old.cron === cron && old.everyMs === everyMs && old.startMs === startMs;
+  return isSame && isSameZone(old.timeZone, timeZone);
+}
+
+/** A start that is only moments old, such as `new Date()`, is still due. */
+function created(settings: Settings, nowMs: number): ScheduleRecord {
+  const record = { settings, sinceMs: nowMs, pushed: 0, skipped: 0 };
+  const { startMs = Infinity } = settings.timing;
+  if (startMs > nowMs || startMs < nowMs - lateMsMax) return continued(record, nowMs);
+  return withNext(record, timesOf(settings.timing, nowMs).next(startMs - 1));
 }
 
 export function afterPause(old: ScheduleRecord): ScheduleRecord {
@@ -84,12 +115,15 @@ export function afterDue(
   const { timing, endMs = nowMs, missed } = old.settings;
   const times = timesOf(timing, old.sinceMs);
   const untilMs = Math.min(nowMs, endMs);
-  const followingMs = times.next(old.nextMs!);
-  const isLatest = followingMs === undefined || followingMs > untilMs;
+  // A start from before the `put()` is due from that call on, and the times in between never are.
+  const dueMs = Math.max(old.nextMs!, old.lastMs === undefined ? old.sinceMs : 0);
+  const isStart = dueMs > old.nextMs! && nowMs - dueMs <= lateMsMax;
+  const followingMs = times.next(dueMs);
+  const isLatest = isStart || followingMs === undefined || followingMs > untilMs;
   const lastMs = isLatest ? old.nextMs! : times.latest(followingMs, untilMs);
   const nextMs = isLatest ? followingMs : times.next(lastMs);
   const lastItemId = `${id}@${new Date(lastMs).toISOString()}`;
-  const isMissed = missed === 'none' && nowMs - lastMs > lateMsMax;
+  const isMissed = missed === 'none' && !isStart && nowMs - lastMs > lateMsMax;
   // A caller whose clock is far behind has moved the next time back.
   const isRepeated = lastItemId === old.lastItemId;
   if (isMissed || isRepeated) return withNext({ ...old, lastMs }, nextMs);

@@ -1,6 +1,6 @@
 /** `queue.schedules`, on virtual time that starts at midnight. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { rangeRequest } from '../../../src/mvcc/make-request.ts';
+import { putRequest, rangeRequest } from '../../../src/mvcc/make-request.ts';
 import { toBytes } from '../../../src/primitives/byte-string.ts';
 import { putKey } from '../../../src/primitives/keys.ts';
 import { ScheduleTable } from '../../../src/store/stored-schedules/table.ts';
@@ -87,7 +87,7 @@ describe('due times', () => {
   it.each([
     [{ everyMs: 3_000 }, [3, 6, 9]],
     [{ everyMs: 3_000, startAt: at(4_000) }, [4, 7, 10]],
-    [{ everyMs: 3_000, startAt: at(-4_000) }, [2, 5, 8]],
+    [{ everyMs: 3_000, startAt: at(-64_000) }, [2, 5, 8]],
     [{ everyMs: 3_000, endAt: at(6_000) }, [3, 6]],
     [{ everyMs: 3_000, endAt: new Date('9999-12-31') }, [3, 6, 9]],
     [{ everyMs: 1_000, limit: 2 }, [1, 2]],
@@ -200,10 +200,78 @@ describe('put()', () => {
     await t.schedules.put('a', 2, { everyMs: 1_000, limit: 2 });
     expect(await t.schedules.get('a')).toMatchObject({ pushed: 1, nextAt: at(3_000) });
     await t.schedules.pause('a');
-    await t.schedules.put('a', 2, { everyMs: 5_000, limit: 1 });
+    await t.schedules.put('a', 2, { everyMs: 5_000, limit: 2 });
     expect(await t.schedules.get('a')).toMatchObject({ paused: true, nextAt: undefined });
     await t.schedules.resume('a');
-    expect(await t.schedules.get('a')).toMatchObject({ pushed: 0, nextAt: at(7_500) });
+    expect(await t.schedules.get('a')).toMatchObject({ pushed: 1, nextAt: at(7_500) });
+    await t.schedules.put('a', 2, { everyMs: 6_000, limit: 1 });
+    expect(await t.schedules.get('a')).toMatchObject({ pushed: 1, nextAt: undefined });
+  });
+
+  it.each([
+    ['Asia/Kolkata', 'Asia/Calcutta', hour / 2],
+    ['Asia/Colombo', 'Asia/Colombo', 1.5 * hour],
+  ])('after Asia/Calcutta, with the zone %s, stores %s', async (given, timeZone, nextMs) => {
+    const t = setUp();
+    await t.schedules.put('a', 1, { cron: '0 * * * *', timeZone: 'Asia/Calcutta' });
+    await t.pass(hour);
+    await t.schedules.put('a', 1, { cron: '0 * * * *', timeZone: given });
+    expect(await t.schedules.get('a')).toMatchObject({ timeZone, nextAt: at(nextMs) });
+  });
+
+  it.each([
+    [0, hour, [0]],
+    [-60_000, hour, [-60]],
+    [-60_001, hour, []],
+    [-31_000, 10_000, [-31, 9]],
+  ])('that creates a schedule from %i ms, every %i, pushes %j', async (startMs, everyMs, times) => {
+    const t = setUp();
+    await t.schedules.put('a', 1, { everyMs, startAt: at(startMs), missed: 'none' });
+    await t.pass(2_000);
+    t.work();
+    await t.pass(8_000);
+    expect(t.seen).toEqual(idsAt(...times));
+  });
+
+  it('pushes no past start of a schedule that exists', async () => {
+    const t = setUp();
+    t.work();
+    for (const startMs of [0, 1_000, 2_000]) {
+      await t.schedules.put('a', 1, { everyMs: hour, startAt: at(startMs) });
+      await t.pass(1_000);
+    }
+    expect(t.seen).toEqual(idsAt(0));
+  });
+
+  it.each([
+    '0 0 12 * * ?',
+    '0 0 9 ? * MON#2',
+    '0 9 ? * 1',
+    '0 9 29 2 *',
+    '2020-01-01T09:00',
+    'Jan 5 2028 9:30',
+  ])('accepts the pattern %s', async (cron) => {
+    const t = setUp();
+    await t.schedules.put('a', 1, { cron, timeZone: 'CET' });
+    expect(await t.schedules.get('a')).toMatchObject({ cron });
+  });
+
+  it('accepts an ambiguous timing that is stored, which keeps its meaning', async () => {
+    const t = setUp();
+    await t.store.finalize();
+    const timing = { cron: '0 12 * * ? *', timeZone: 'EST' };
+    const record = {
+      settings: { timing, item: {} },
+      sinceMs: at(0).getTime(),
+      pushed: 0,
+      skipped: 0,
+    };
+    t.cluster.memory.apply(
+      putRequest('quorate/stored-schedule/q/id/a', `${JSON.stringify(record)}\n1`),
+    );
+    await t.schedules.put('a', 2, timing);
+    expect(await t.schedules.get('a')).toMatchObject({ value: 2, nextAt: at(720_000) });
+    await rejects(t.schedules.put('b', 2, timing), 'invalid-config');
   });
 
   it('repairs a schedule that a clock far ahead has advanced, and one far behind repeats no time', async () => {
@@ -241,6 +309,14 @@ describe('put()', () => {
     [{ everyMs: 1_000, timeZone: 'UTC' }, 'timeZone'],
     [{ everyMs: 999 }, 'everyMs'],
     [{ cron: 'daily' }, 'daily'],
+    [{ cron: '0 12 * * ? *' }, 'no year'],
+    [{ cron: '0 12 ? * 2 *' }, 'no year'],
+    [{ cron: '0 0 12 ? * 2' }, 'names its weekdays'],
+    [{ cron: '0 9:30 * * *' }, '30 9 * * *'],
+    [{ cron: '1/2/2027 9:30' }, 'existing date'],
+    [{ cron: '2027-02-30T09:00' }, 'existing date'],
+    [{ cron: '0 9 31 4 *' }, 'matches a date'],
+    [{ cron: '* * * * *', timeZone: 'bst' }, 'IANA'],
     [{ cron: '* * * * *', timeZone: 'Mars/Base' }, 'Mars/Base'],
     [{ cron: '* * * * *', timeZone: '' }, 'timeZone'],
     [{ everyMs: 1_000, startAt: new Date(Number.NaN) }, 'startAt'],
@@ -380,23 +456,25 @@ describe('the workers', () => {
     expect(t.seen).toEqual([idAt(hour + 1_000)]);
   });
 
-  it('find a schedule that was put in history that is compacted before they see it', async () => {
-    const t = setUp();
-    t.work();
-    await t.pass(10);
-    t.cluster.setConnected(t.store, false);
-    await t.open().queue.schedules.put('a', 1, { everyMs: 3_000, startAt: at(3_000) });
-    await t.other.put('k', '');
-    const { memory } = t.cluster;
-    memory.apply({ type: 'compact', revision: memory.machine.model.revision });
-    await t.pass(100);
-    t.cluster.setConnected(t.store, true);
-    await t.pass(7_000);
-    expect(t.seen).toEqual(idsAt(3, 6));
-    expect(t.logged()).toContainEqual(
-      expect.objectContaining({ err: expect.objectContaining({ code: 'compacted' }) }),
-    );
-  });
+  it.each([false, true])(
+    'find a schedule whose history is compacted before they see it (first: %s)',
+    async (isFirst) => {
+      const t = setUp();
+      if (!isFirst) await t.schedules.put('b', 1, { everyMs: hour });
+      t.work();
+      await t.pass(10);
+      t.cluster.setConnected(t.store, false);
+      await t.open().queue.schedules.put('a', 1, { everyMs: 3_000, startAt: at(3_000) });
+      await t.other.put('k', '');
+      const { memory } = t.cluster;
+      memory.apply({ type: 'compact', revision: memory.machine.model.revision });
+      await t.pass(100);
+      t.cluster.setConnected(t.store, true);
+      await t.pass(7_000);
+      expect(t.seen).toEqual(idsAt(3, 6));
+      expect(JSON.stringify(t.logged()).includes('compacted')).toBe(!isFirst);
+    },
+  );
 
   it('read nothing while no schedule is due', async () => {
     const t = setUp();

@@ -1,7 +1,7 @@
 /** The times of single dates and of patterns that end, and the next time of a stored job. */
 import { expect, it } from 'vitest';
 import { nextTimeOf, Timetable, timetableOf } from '../../../src/store/schedules/timetable.ts';
-import { rejects } from '../support/rig.ts';
+import { rejects, rig } from '../support/rig.ts';
 
 const zone = 'Asia/Kolkata';
 const before = '2027-01-01T00:00:00Z';
@@ -75,4 +75,13 @@ it('a stored pattern is parsed once for each time zone', () => {
   const [first, again, other] = [zone, zone, 'UTC'].map((each) => timetableOf('0 12 * * *', each));
   expect(again).toBe(first);
   expect(other!.next(0)! - first!.next(0)!).toBe(5.5 * 3_600_000);
+});
+
+it.each([
+  ['0 12 * * ? *', 'UTC'],
+  ['0 9:30 * * *', 'UTC'],
+  ['0 9 * * *', 'EST'],
+  ['0 9 * * *', ''],
+])('schedule() rejects the ambiguous %j in %j', async (cron, timeZone) => {
+  await rejects(() => rig().store.schedule('j', cron, () => {}, { timeZone }), 'invalid-config');
 });
