@@ -56,7 +56,7 @@ it('a schedule retries a failing run, and then records it as failed', async () =
   });
   const figures = (await store.metrics())
     .split('\n')
-    .filter((line) => line.startsWith('quorate_job'));
+    .filter((line) => line.startsWith('quorate_schedule'));
   expect(figures).toEqual([
     `quorate_schedule_last_run_timestamp_seconds{schedule="bad",runner="instance 1"} ${Date.UTC(2026, 5, 1, 13, 0, 11) / 1000}`,
     'quorate_schedule_last_run_failed{schedule="bad"} 1',
