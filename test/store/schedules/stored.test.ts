@@ -1,4 +1,8 @@
-/** `queue.schedules`, on virtual time that starts at midnight. */
+/**
+ * `queue.schedules`, on virtual time that starts at midnight.
+ *
+ * Length: the cases share one fixture.
+ */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { putRequest, rangeRequest } from '../../../src/mvcc/make-request.ts';
 import { toBytes } from '../../../src/primitives/byte-string.ts';
