@@ -34,7 +34,7 @@ describe.each([
       join(project.folder, 'early-call.mjs'),
       `import process from 'node:process';
        import { startStoreThread } from '${built}platform/process/store-thread.js';
-       import { Channel } from '${built}store/thread/channel.js';
+       import { Channel } from '${built}store/backends/thread/channel.js';
        setTimeout(() => process.exit(1), 30_000);
        await new Channel(startStoreThread()).call('ping', undefined);
        process.exit(0);`,
