@@ -84,7 +84,13 @@ export const oldBehaviours = {
 
 const behaviours = {
   'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
-  'release-0.9': ['key-timers', 'prompt-stop-checks'],
+  'release-0.9': [
+    'kept-ids',
+    'key-timers',
+    'long-backoffs',
+    'producer-retries',
+    'prompt-stop-checks',
+  ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;
 
 /** A command, rule, message or format that members use only once its release is active. */

@@ -38,7 +38,8 @@ export type Changes = is.Infer<typeof changesShape>;
 
 /** The cluster feature that these changes require, for the `needs` of a store operation. */
 export function featureOfChanges(changes: Changes | undefined): RuleBehaviour | undefined {
-  if (featureOfTraits(changes?.pushes) !== undefined) return 'item-traits';
+  const ofTraits = featureOfTraits(changes?.pushes);
+  if (ofTraits !== undefined) return ofTraits;
   if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'full-writes';
   return changes?.pushes?.some(featureOfPush) ? 'push-options' : undefined;
 }

@@ -61,12 +61,12 @@ interface CommonView {
 
 export type DropReason = 'cancelled' | 'keep-failed' | 'inbox-full';
 
-/** Events that a command has dropped on purpose. See `workflow/yielding-events.ts`. */
+/** Events or ids that a command has dropped. See `workflow/yielding-events.ts` and `queue/kept-ids.ts`. */
 export interface Drop {
   readonly queue: ByteString;
   readonly id: ByteString;
   readonly count: number;
-  readonly reason: DropReason;
+  readonly reason: DropReason | 'ids-full';
 }
 
 /** The view inside the state machine. */

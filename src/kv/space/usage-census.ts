@@ -163,7 +163,7 @@ function userOfKey(key: string): string {
 }
 
 const queueRecord =
-  /^#(?:quorate\/queue|queue|steps|step-page\/[^/]+|step-index|group|successor|ticket|outcome)\/([^/]+)/;
+  /^#(?:quorate\/queue|queue|steps|step-page\/[^/]+|step-index|group|successor|ticket|outcome|kept-ids?)\/([^/]+)/;
 
 function userOfRecord(key: string): string {
   if (!key.startsWith('#')) return userOfKey(key);

@@ -1,4 +1,4 @@
-/** Logs the events that the send-or-start transaction loses on purpose. A full inbox drops one with every send. */
+/** Logs the events and ids that the rules drop, which can happen with every command. */
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { toText } from '../../primitives/byte-string.ts';
@@ -36,8 +36,14 @@ export class DropLog {
     if (this.#subjects.size >= subjectsMax) this.#subjects.clear();
     this.#subjects.set(key, { loggedMs: nowMs, unlogged: 0 });
     const [queue, id] = [toText(drop.queue), toText(drop.id)];
+    const fields = { queue, id, count, reason, unlogged: known?.unlogged ?? 0 };
+    if (reason === 'ids-full')
+      return this.#logger.error(
+        fields,
+        `freed the id "${id}" of queue "${queue}" before its keepCompleted.ageMs, because kept ids fill an eighth of the quota, so a repeated push would run again: lower that ageMs, or raise quotaBytes`,
+      );
     this.#logger.warn(
-      { queue, id, count, reason, unlogged: known?.unlogged ?? 0 },
+      fields,
       `dropped ${count} unread event(s) of run "${id}" of "${queue}", because ${causes[reason]}: use sendOrStart() to keep every event`,
     );
   }

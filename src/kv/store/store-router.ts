@@ -84,6 +84,7 @@ export class StoreRouter {
       isRuledOut: (release) =>
         member.engine.peers.anyLacks(member.engine.cluster.participants, release),
       warning: init.warning,
+      quotaBytes: () => init.housekeeping.quotaBytes,
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
       propose: (command, options) =>

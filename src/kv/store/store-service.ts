@@ -6,6 +6,7 @@
 import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { featuresOf, latestRelease, minimumLevel, type Release } from '../../base/features.ts';
+import { latin1Bytes } from '../../base/latin1.ts';
 import { lowLevelError } from '../../base/minimum-level.ts';
 import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -57,6 +58,7 @@ export interface StoreHost {
   isRuledOut(release: Release): boolean;
   /** One of `spaceLevels`. */
   space(): number;
+  quotaBytes(): number;
   /** Says that the store is nearly full. */
   warning?(): string | undefined;
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
@@ -352,7 +354,8 @@ export class StoreService {
     this.#loggedMs = format.nowMs;
     this.#host.advanced();
     if (!isLeader || this.#tick === 'running') return;
-    const dueMs = format.migrating === undefined ? machine.store.nextTimerMs : 0;
+    const isSettled = format.migrating === undefined && this.#unloggedQuota() === undefined;
+    const dueMs = isSettled ? machine.store.nextTimerMs : 0;
     if (dueMs === undefined) return;
     // Tick regularly, which bounds how much cluster time a restart of the whole cluster can lose.
     const leftMs = dueMs - format.nowMs;
@@ -362,6 +365,14 @@ export class StoreService {
     const atMs = format.nowMs + Math.min(pauseMs, regularMs);
     if (this.#tick !== undefined && this.#tick.atMs <= this.#time.monotonicAt(atMs)) return;
     withAdditions(() => this.#scheduleTick(atMs));
+  }
+
+  /** This leader's quota, if the rules use one and have another. */
+  #unloggedQuota(): number | undefined {
+    const logged = this.#host.machine.store.quotaBytes;
+    if (logged === undefined || !this.#host.supports(releaseOf('kept-ids'))) return undefined;
+    const own = Math.min(this.#host.quotaBytes(), Number.MAX_SAFE_INTEGER);
+    return own === logged ? undefined : own;
   }
 
   #scheduleTick(atMs: number): void {
@@ -381,7 +392,9 @@ export class StoreService {
   async #logTick(): Promise<void> {
     this.#tick = 'running';
     try {
-      await this.#propose('tick', noOptions);
+      const quota = this.#unloggedQuota();
+      if (quota === undefined) await this.#propose('tick', noOptions);
+      else await this.#propose('quota', noOptions, latin1Bytes(String(quota)));
     } catch (err) {
       this.#host.logger.debug({ err }, 'could not log cluster time; retrying');
       await sleep(this.#host.clock, retryMs);

@@ -12,6 +12,7 @@ import type { TxnOperation } from '../../mvcc/request.ts';
 import type { ByteString } from '../byte-string.ts';
 import { isMovingTimers, moveTimers } from '../key-expiry.ts';
 import { sessionKeys } from '../queue/claims.ts';
+import { loggedQuota, setQuota } from '../queue/kept-ids.ts';
 import { onSessionEnd } from '../queue/work.ts';
 import { formatKey, rejectRecordKey } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
@@ -40,6 +41,7 @@ export const storeActions = [
   'finalize',
   'resume',
   'expire',
+  'quota',
 ] as const;
 
 /** The format version of commands and records. Each log entry and the state carry it. */
@@ -61,7 +63,7 @@ export interface StoreCommand {
   readonly nowMs: number;
   /** How full the leader's store is, as one of `spaceLevels`. */
   readonly space: number;
-  /** A `commands` message; otherwise empty. */
+  /** A `commands` message, or the leader's `quota` as decimal text; otherwise empty. */
   readonly batch: Uint8Array;
 }
 
@@ -128,6 +130,11 @@ export class StoreMachine {
     return this.records.get<Format>(formatKey);
   }
 
+  /** The quota as the rules know it. Undefined until they need one. */
+  get quotaBytes(): number | undefined {
+    return loggedQuota(this);
+  }
+
   get nextTimerMs(): number | undefined {
     const view = this.#view;
     if (isMovingTimers(view)) return 0;
@@ -182,6 +189,7 @@ export class StoreMachine {
         this.#view.commit();
       }
       this.#fireTimers(command.batch.length);
+      if (action === 'quota') setQuota(this.#view, Number(latin1(command.batch)));
       if (action !== 'commands') return undefined;
       this.#requireReady();
       this.#view.identity = identity;

@@ -10,6 +10,7 @@ import { journalOf, type Step, type StoredEvent, stepsOf } from '../workflow/jou
 import { retryRunsNoStep } from '../workflow/retry-effect.ts';
 import { abridged } from '../workflow/step-record.ts';
 import { wasCancelled } from './claims.ts';
+import { keptStateOf } from './kept-ids.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
@@ -23,8 +24,7 @@ export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'
   readonly oldestAgeMs: number;
   /** How many items wait for newer code. Absent if none do. */
   readonly awaitingCode?: number;
-  /** The size of the retained completed items. Absent before release 0.8. */
-  readonly completedBytes?: number;
+  readonly freedIds?: number;
   readonly droppedEvents?: number;
 }
 
@@ -57,17 +57,24 @@ export const queueStats = rule({
     authorizeQueue(view, 'read', queue);
     if (!view.native) return statsOfKeys(view, `${queuePrefix}${queue}/`);
     const layout = RecordLayout.of(view, queue);
-    const { counts, totals, settings, lanes = [], deferred = 0, droppedEvents } = layout.state;
+    const {
+      counts,
+      totals,
+      settings,
+      lanes = [],
+      deferred = 0,
+      droppedEvents,
+      freedIds,
+    } = layout.state;
     const awaitingCode = lanes.reduce((sum, { count }) => sum + count, deferred);
     const [oldest] = layout.entries('waiting', 1);
     const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
-    const completedBytes = layout.state.retainedBytes.completed;
     return {
       counts,
       totals,
       settings,
       oldestAgeMs,
-      completedBytes,
+      ...(freedIds && { freedIds }),
       ...(awaitingCode > 0 && { awaitingCode }),
       ...(droppedEvents && { droppedEvents }),
     };
@@ -187,7 +194,7 @@ export const itemOutcomes = rule({
         continue;
       }
       finishedBytes += found?.bytes ?? 0;
-      const item = saved ?? found;
+      const item = saved ?? found ?? keptOutcome(layout, id);
       const [result, error, stack, errorDetails] = [
         item?.result,
         item?.error,
@@ -231,6 +238,12 @@ export const claimStatus = rule({
     return wasCancelled(layout, claim) ? 'cancelled' : 'lost';
   },
 });
+
+/** An empty result is one that was not kept. */
+function keptOutcome(layout: RecordLayout, id: ByteString): SavedOutcome | undefined {
+  const state = keptStateOf(layout, id);
+  return state && { state, result: '' };
+}
 
 /** Recognizes an unfinished item without loading it. For a small item, loading it is cheaper. */
 function isPending(layout: RecordLayout, id: ByteString, ticket: number): boolean {

@@ -1,5 +1,5 @@
 /**
- * The options of a push that release 0.6 added. They are stored with the item, and pass to its successor
+ * The options of a push that are stored with the item. They pass to its successor
  * and to its next history. A field that is added here travels the same way.
  */
 import * as is from '../shape.ts';
@@ -8,6 +8,16 @@ export const versionMax = 2 ** 48 - 1;
 export const versionShape = is.between(1, versionMax);
 export const backoffShape = is.oneOf(['fixed', 'exponential']);
 export const itemNameLengthMax = 256;
+
+const retryDefaultsShape = is.object({
+  attempts: is.optional(is.between(1, Number.MAX_SAFE_INTEGER)),
+  retryMs: is.optional(is.duration),
+  backoff: is.optional(backoffShape),
+});
+export type RetryDefaults = is.Infer<typeof retryDefaultsShape>;
+
+/** The bits of a policy's `unset`. */
+export const unsetBits = { attempts: 1, retryMs: 2, backoff: 4 } as const;
 
 export const traitFields = {
   /** The highest version that pushed the item or recorded a call in it. See `newer-code.ts`. */
@@ -18,6 +28,8 @@ export const traitFields = {
   /** These two override the worker's policy. */
   retryMs: is.optional(is.duration),
   backoff: is.optional(backoffShape),
+  /** The retry options of the producer's queue, which apply unless the worker sets its own. */
+  retryDefaults: is.optional(retryDefaultsShape),
   keepCompleted: is.optional(is.oneOf([false])),
   keepFailed: is.optional(is.oneOf([false])),
 };
@@ -35,4 +47,16 @@ export function traitsOf(item: Readonly<Traits>): Traits | undefined {
     traits[name] = item[name];
   }
   return traits;
+}
+
+/** Call it when a worker starts an item. What neither that worker nor the push has set comes from the producer. */
+export function applyProducerOptions(
+  item: Traits & { attemptsMax?: number | undefined },
+  { unset = 0 }: { readonly unset?: number | undefined },
+): void {
+  if (item.retryDefaults === undefined) return;
+  const { attempts, retryMs, backoff } = item.retryDefaults;
+  if (attempts !== undefined && unset & unsetBits.attempts) item.attemptsMax ??= attempts;
+  if (retryMs !== undefined && unset & unsetBits.retryMs) item.retryMs ??= retryMs;
+  if (backoff !== undefined && unset & unsetBits.backoff) item.backoff ??= backoff;
 }

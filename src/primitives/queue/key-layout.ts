@@ -90,13 +90,13 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   /** After a claim: when the first item, and the first unclaimed item that remains, are due. */
   firstDueMs: number | undefined;
   nextDueMs: number | undefined;
-  readonly #view: OptimisticView;
+  readonly view: OptimisticView;
   readonly #prefix: ByteString;
   #candidates: KeyValue[] | undefined;
   #workerKeys = new Set<ByteString>();
 
   constructor(view: OptimisticView, queue: ByteString) {
-    this.#view = view;
+    this.view = view;
     this.#prefix = `${queuePrefix}${queue}/`;
   }
 
@@ -104,15 +104,15 @@ export class KeyLayout implements QueueLayout<KeyItem> {
     const key = `${this.#prefix}waiting/${id}`;
     // Reject a payload that only just fits: a claim rewrites it with a larger header, which would
     // fail.
-    if (body.length > largeBodyBytes) this.#view.reserve(key, headerBytesMax + 8 * key.length);
-    this.#view.put(key, encodeRecord({ attempts: 0 }, body));
+    if (body.length > largeBodyBytes) this.view.reserve(key, headerBytesMax + 8 * key.length);
+    this.view.put(key, encodeRecord({ attempts: 0 }, body));
   }
 
   next(request: ClaimRequest): KeyItem | undefined {
     this.#candidates ??= this.#findCandidates(request);
     const candidate = this.#candidates.shift();
     if (candidate === undefined) return undefined;
-    const item = parseItem(this.#view.get(latin1(candidate.key))!);
+    const item = parseItem(this.view.get(latin1(candidate.key))!);
     if (item.running !== undefined) noteCrash(item);
     return item;
   }
@@ -127,11 +127,11 @@ export class KeyLayout implements QueueLayout<KeyItem> {
     let key: ByteString;
     let number = 0;
     do key = `${this.#prefix}worker/${lease}-${number++}`;
-    while (this.#workerKeys.has(key) || !this.#view.matches(key, 'create', 0));
+    while (this.#workerKeys.has(key) || !this.view.matches(key, 'create', 0));
     this.#workerKeys.add(key);
-    this.#view.put(key, toBytes(item.place), { lease });
+    this.view.put(key, toBytes(item.place), { lease });
     this.#store(item, item.key, policy);
-    const blob = this.#view.attach(item.body);
+    const blob = this.view.attach(item.body);
     const details = { attempt: item.attempts, blob, leftMs: policy.visibilityMs };
     return { id: item.id, key, token: 0, place: item.place, details };
   }
@@ -140,16 +140,16 @@ export class KeyLayout implements QueueLayout<KeyItem> {
     // A claim from a native store has no worker key. One arrives here if a cluster without native
     // commands has replaced that store.
     if (workerKey === undefined) return undefined;
-    const stored = this.#view.get(`${this.#prefix}waiting/${place}`);
-    if (!this.#view.matches(workerKey, 'create', token)) return undefined;
+    const stored = this.view.get(`${this.#prefix}waiting/${place}`);
+    if (!this.view.matches(workerKey, 'create', token)) return undefined;
     if (stored?.modRevision === token) return { ...parseItem(stored), workerKey };
-    this.#view.delete(workerKey);
+    this.view.delete(workerKey);
     return undefined;
   }
 
   requeueInTurn(item: KeyItem, delayMs: number): void {
     if (delayMs === 0 && item.workerKey !== undefined) return this.#store(item, item.key);
-    const place = placeAt(this.#view.nowMs + delayMs, item.place.slice(dueDigits + 1));
+    const place = placeAt(this.view.nowMs + delayMs, item.place.slice(dueDigits + 1));
     this.#store(item, `${this.#prefix}waiting/${place}`);
   }
 
@@ -162,25 +162,25 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   }
 
   failed(id: ByteString): KeyItem | undefined {
-    const stored = this.#view.get(`${this.#prefix}failed/${id}`);
+    const stored = this.view.get(`${this.#prefix}failed/${id}`);
     return stored && parseItem(stored);
   }
 
   remove({ key, workerKey }: KeyItem): void {
-    this.#view.delete(key);
-    if (workerKey !== undefined) this.#view.delete(workerKey);
+    this.view.delete(key);
+    if (workerKey !== undefined) this.view.delete(workerKey);
   }
 
   #store(item: KeyItem, key: ByteString, running?: RetryPolicy): void {
     const { id: pushedId, attempts, crashes } = item;
     const error = item.error?.slice(0, errorLengthMax);
     this.remove(item);
-    this.#view.put(key, encodeRecord({ attempts, error, pushedId, crashes, running }, item.body));
+    this.view.put(key, encodeRecord({ attempts, error, pushedId, crashes, running }, item.body));
   }
 
   /** The first due, unclaimed items. Only their payloads are fetched. */
   #findCandidates({ max, fromMs = 0 }: ClaimRequest): KeyValue[] {
-    const view = this.#view;
+    const view = this.view;
     const workers = view.scan(`${this.#prefix}worker/`, endOf(`${this.#prefix}worker/`)).kvs;
     this.#workerKeys = new Set(workers.map(({ key }) => latin1(key)));
     const claims = new Set(workers.map((worker) => claimTag(latin1(worker.value), worker)));

@@ -7,6 +7,7 @@
 import type { RuleBehaviour } from '../../base/behaviours.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
+import type { View } from '../view.ts';
 import { storedError } from './item-texts.ts';
 import { backoffShape, type Traits, versionShape } from './item-traits.ts';
 
@@ -33,6 +34,8 @@ export const policyShape = is.object({
   /** How many crashes of an item use no attempt. */
   crashes: is.optional(is.count),
   backoff: is.optional(backoffShape),
+  /** Which options the worker has left at their defaults, as `unsetBits`. Workers of release 0.8 leave it out. */
+  unset: is.optional(is.between(0, 7)),
 });
 export type RetryPolicy = is.Infer<typeof policyShape>;
 
@@ -40,7 +43,9 @@ export function featureOfPolicy({
   version,
   crashes,
   backoff,
+  unset,
 }: RetryPolicy): RuleBehaviour | undefined {
+  if (unset !== undefined) return 'producer-retries';
   return (version ?? crashes ?? backoff) === undefined ? undefined : 'retry-policies';
 }
 
@@ -79,6 +84,7 @@ export interface GrantDetails extends Readonly<Traits> {
   readonly cuts?: number | undefined;
   /** See `RecordItem`. */
   readonly formerId?: ByteString | undefined;
+  readonly isChecked?: true | undefined;
   readonly hasStepKeys?: boolean | undefined;
   /** The cluster times of the log entries that pushed and claimed it. */
   readonly pushedMs?: number | undefined;
@@ -144,6 +150,7 @@ export type ClaimRef = is.Infer<typeof claimRefShape>;
 
 /** Where a queue keeps its items. Items that it returns may be modified before they are passed back. */
 export interface QueueLayout<Stored extends Item = Item> {
+  readonly view: View;
   /** The item that should start next, if any may start now. */
   next(request: ClaimRequest): Stored | undefined;
   sizeOf(item: Stored): number;
@@ -238,13 +245,22 @@ export function failAttempt(
     return true;
   }
   const { retryMs = policy.retryMs, backoff = policy.backoff } = item;
-  layout.requeueInTurn(item, backoffMsOf(retryMs, backoff === 'fixed' ? 1 : item.attempts, jitter));
+  layout.requeueInTurn(
+    item,
+    backoffMsOf(layout.view, retryMs, backoff === 'fixed' ? 1 : item.attempts, jitter),
+  );
   return false;
 }
 
 /** Not `backoffAfter`: a migrated item can have 0 attempts, and replay needs the same result for it. */
-export function backoffMsOf(retryMs: number, attempts: number, jitter = 0): number {
-  const backoffMs = Math.min(retryMs * (1 << Math.min(attempts - 1, 30)), backoffMsMax);
+export function backoffMsOf(
+  view: Pick<View, 'has'>,
+  retryMs: number,
+  attempts: number,
+  jitter = 0,
+): number {
+  const capMs = view.has('long-backoffs') ? Math.max(backoffMsMax, retryMs) : backoffMsMax;
+  const backoffMs = Math.min(retryMs * (1 << Math.min(attempts - 1, 30)), capMs);
   return Math.ceil(backoffMs * (1 - Math.min(Math.max(jitter, 0), 1)));
 }
 

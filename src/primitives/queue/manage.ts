@@ -3,11 +3,13 @@
  * purge.
  */
 
+import { leadingNumber, sortableLength } from '../byte-string.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';
 import { checkKeyChoice, checkRewind, resetAttempts, rewind } from '../workflow/rewind.ts';
 import { keyChoices } from '../workflow/step-keys.ts';
+import { freeId, freeIdsUntil, keptEntry } from './kept-ids.ts';
 import { itemStates } from './lifecycle.ts';
 import { type HookState, noticeQueueOf, subscriptionKey } from './notices.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
@@ -22,7 +24,10 @@ export const configureQueue = rule({
   name: 'queue-configure',
   since: 'always',
   args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
-  needs: ({ settings }) => (settings.versionTimeoutMs === undefined ? undefined : 'item-versions'),
+  needs({ settings }) {
+    if (settings.limitsIds !== undefined) return 'kept-ids';
+    return settings.versionTimeoutMs === undefined ? undefined : 'item-versions';
+  },
   // Pushes that were already accepted depend on it.
   isEssential: () => true,
   run(view, { queue, settings, holding }): null {
@@ -75,7 +80,7 @@ export const discardItem = rule({
     const freesAny = layout instanceof RecordLayout && view.has('purging');
     const item = layout.failed(id) ?? (freesAny ? layout.completedOrCancelled(id) : undefined);
     if (item !== undefined) layout.remove(item);
-    return item !== undefined;
+    return item !== undefined || (freesAny && freeId(layout, id));
   },
 });
 
@@ -121,7 +126,20 @@ export const purgeItems = rule({
   run(view, { queue, state, until: given, holding }): Purged {
     const layout = openNativeQueue(view, 'write', queue, 'purge()');
     checkFence(view, holding);
-    const until = given ?? layout.entries(state, 1, undefined, true)[0] ?? '';
+    const keepsIds = state === 'completed' || state === 'cancelled';
+    const until =
+      given ??
+      layout.entries(state, 1, undefined, true)[0] ??
+      (keepsIds ? keptEntry(layout, state, 'newest') : undefined) ??
+      '';
+    if (keepsIds && until !== '') {
+      // A bare time, from `olderThanMs`, comes before the entries of that millisecond.
+      const untilMs = leadingNumber(until) - (until.length > sortableLength ? 0 : 1);
+      if (
+        (freeIdsUntil(layout, state, untilMs, purgedPerCall) ?? Number.POSITIVE_INFINITY) <= untilMs
+      )
+        return { count: 0, until };
+    }
     const hook = state === 'failed' ? state : 'cancelled';
     const trims =
       layout.view.isFull &&

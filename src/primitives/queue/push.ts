@@ -1,4 +1,5 @@
 /** Adds an item to a queue, as one of the changes of a write. */
+
 import type { RuleBehaviour } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
@@ -8,6 +9,7 @@ import { native, type View } from '../view.ts';
 import type { NextRun } from '../workflow/inbox.ts';
 import { startNextRun } from '../workflow/next-run.ts';
 import { traitFields, traitsOf } from './item-traits.ts';
+import { keptStateOf } from './kept-ids.ts';
 import { KeyLayout } from './key-layout.ts';
 import { hasFailedByWaiting, type QueueLayout } from './lifecycle.ts';
 import { hasOwnRetention, isFinished, type NewItem, type RecordItem } from './queue-state.ts';
@@ -34,6 +36,7 @@ export type Push = is.Infer<typeof pushShape>;
 
 export function featureOfPush(item: Push): RuleBehaviour | undefined {
   const { ifExists, attemptsMax } = item;
+  if (item.retryDefaults !== undefined) return 'producer-retries';
   if (ifExists === 'replace-finished' || traitsOf(item) !== undefined) return 'item-traits';
   return ifExists === undefined && attemptsMax === undefined ? undefined : 'push-options';
 }
@@ -61,7 +64,8 @@ export function rejectDuplicates(view: View, pushes: readonly Push[]): void {
     const isRepeated = pushed.has(`${queue}/${id}`);
     pushed.add(`${queue}/${id}`);
     if (ifExists !== 'throw') continue;
-    if (!isRepeated && RecordLayout.of(view, queue).find(id) === undefined) continue;
+    const layout = RecordLayout.of(view, queue);
+    if (!isRepeated && (layout.find(id) ?? keptStateOf(layout, id)) === undefined) continue;
     throw new QuorateError(
       'item-exists',
       `queue "${toText(queue)}" already has an item "${toText(id)}": use another id, discard the item, or pass ifExists: 'replace'`,
@@ -82,6 +86,9 @@ export function push(view: View, item: Push, body: Uint8Array, pusher: Pusher = 
   // Check generated ids too: a faulty client could repeat one, which would corrupt the indexes.
   const checksAll = item.chosen || view.has('checked-item-ids');
   const known = checksAll ? layout.find(item.id) : layout.unfinished(item.id);
+  const mayBeKept =
+    known === undefined && item.chosen && item.ifExists === undefined && pusher !== 'parent';
+  if (mayBeKept && keptStateOf(layout, item.id) !== undefined) return;
   if (
     known === undefined &&
     item.chosen &&
@@ -147,5 +154,6 @@ function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
 
 /** For the commands that are newer than every other option of a push. */
 export function featureOfTraits(pushes: readonly Push[] | undefined): RuleBehaviour | undefined {
-  return pushes?.some((each) => featureOfPush(each) === 'item-traits') ? 'item-traits' : undefined;
+  const needed = pushes?.map(featureOfPush);
+  return (['producer-retries', 'item-traits'] as const).find((each) => needed?.includes(each));
 }

@@ -19,6 +19,8 @@ export const settingsShape = is.object({
   groupConcurrency: is.optional(is.count),
   rateLimit: is.optional(is.object({ points: is.count, perMs: is.duration })),
   keepCompleted: is.optional(retentionShape),
+  /** The program has chosen a `count` or `bytes` of `keepCompleted` that equals the default. */
+  limitsIds: is.optional(is.flag),
   keepFailed: is.optional(retentionShape),
   paused: is.optional(is.flag),
   versionTimeoutMs: is.optional(is.duration),
@@ -80,6 +82,9 @@ export interface QueueState {
   spared?: Record<FinishedState, number>;
   /** How many yielding events were ever dropped. */
   droppedEvents?: number;
+  /** How many ids `kept-ids.ts` keeps, and how many it ever freed early, for lack of space. */
+  keptIds?: number | undefined;
+  freedIds?: number;
 }
 
 export interface Lane {
@@ -174,6 +179,8 @@ export interface RecordItem extends Item {
   progress?: string | undefined;
   result?: string | undefined;
   hasSteps?: boolean | undefined;
+  /** A run that only workers which fail it for a mistake or a mismatch have started. Release 0.8 only warned. */
+  isChecked?: true | undefined;
   /** See `workflow/step-keys.ts`. */
   hasStepKeys?: boolean | undefined;
   hasSuccessor?: boolean | undefined;

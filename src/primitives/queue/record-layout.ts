@@ -17,6 +17,8 @@ import { finishItem } from './finishing.ts';
 import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
+import { applyProducerOptions } from './item-traits.ts';
+import { freeId, keptStates } from './kept-ids.ts';
 import {
   type ClaimRef,
   type ClaimRequest,
@@ -49,7 +51,7 @@ import {
   workerOf,
 } from './queue-state.ts';
 import { armQueue, setTimer } from './queue-timers.ts';
-import { applyRetention } from './retention.ts';
+import { applyRetention, expireIds } from './retention.ts';
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
@@ -182,6 +184,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const queue = this.#edit();
     const limitBefore = queue.settings.groupConcurrency;
     if (queue.settings.paused && (queue.lanes ?? queue.deferred)) queue.resumedMs = this.view.nowMs;
+    if (settings.keepCompleted && queue.settings.limitsIds)
+      queue.settings = { ...queue.settings, limitsIds: undefined };
     queue.settings = { ...queue.settings, ...settings };
     if (queue.settings.groupConcurrency !== limitBefore) {
       this.#order.refreshRetrying(queue);
@@ -206,6 +210,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** The id must not be in use. */
   insert(push: NewItem, body: Uint8Array, delayMs: number): RecordItem {
     const queue = this.#edit();
+    if (push.chosen) freeId(this, push.id);
     const item = new PlainItem(push, ++queue.sequence, this.view.nowMs, body.length);
     if (delayMs > 0) item.state = 'delayed';
     if ((push.chosen || item.generation) && this.view.has('incarnations'))
@@ -264,6 +269,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
     const token = nextToken(this.view);
     item.by = storedInstance(by);
+    applyProducerOptions(item, policy);
+    if (policy.unset === undefined) item.isChecked &&= undefined;
+    else if (policy.isWorkflow && item.startedMs === undefined) item.isChecked = true;
     this.assign(item, { lease, token, policy });
     const queue = this.#edit();
     countStart(queue, this.view.nowMs);
@@ -442,6 +450,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   #maintain(queue: QueueState): void {
     for (const state of finishedStates) applyRetention(this, queue, state);
+    for (const state of keptStates) expireIds(this, queue, state);
     this.#wakeAfterThrottle(queue);
     this.#notifyReady(queue);
   }

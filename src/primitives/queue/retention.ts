@@ -5,6 +5,8 @@ import { leadingNumber } from '../byte-string.ts';
 import { keptEventsOf } from '../workflow/inbox.ts';
 import type { Items } from '../workflow/journal.ts';
 import { dropYielding } from '../workflow/yielding-events.ts';
+import { isGeneratedId } from './incarnation.ts';
+import { freeIdsUntil, type KeptState, keepId } from './kept-ids.ts';
 import { hasFailedByWaiting, needsOtherCode } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import {
@@ -22,6 +24,7 @@ import { keepUnclaimed } from './tickets.ts';
 const purgedAtOnce = 500;
 
 export interface Finished extends Items {
+  readonly state: Readonly<QueueState>;
   at(state: FinishedState, entry: string): RecordItem | undefined;
   reindex(item: RecordItem, fields: Partial<RecordItem>): void;
   oldest(state: FinishedState): string | undefined;
@@ -91,6 +94,43 @@ export function applyRetention(items: Finished, queue: QueueState, state: Finish
     const item = isUnchecked ? items.at(state, oldest) : undefined;
     if (item !== undefined && spareIfNeeded(items, item)) continue;
     if (item !== undefined) dropYielding(items, item, 'keep-failed');
+    const keepsId =
+      state !== 'failed' &&
+      endsMs > nowMs &&
+      items.view.has('kept-ids') &&
+      isDefaultLimit(queue, count(), state);
+    const removed = keepsId ? items.at(state, oldest) : undefined;
     items.removeEntry(state, oldest);
+    if (keepsId && removed !== undefined && isChosen(items, removed)) {
+      keepId(items, removed.id, state, removed.sinceMs);
+      armQueue(items, queue, Math.max(endsMs, nowMs + 1_000));
+    }
   }
+}
+
+/** Whether only limits that the program has not set are exceeded. Every client fills them in with these values. */
+function isDefaultLimit(queue: QueueState, count: number, state: KeptState): boolean {
+  const { keepCompleted: keep = defaultRetention, limitsIds } = queue.settings;
+  const isCountDefault = count <= keep.count || keep.count === defaultRetention.count;
+  const areBytesDefault =
+    queue.retainedBytes[state] <= keep.bytes || keep.bytes === defaultRetention.bytes;
+  return isCountDefault && areBytesDefault && !limitsIds;
+}
+
+/** A chosen id can look generated, but then has another incarnation. A new parent may push an orphan's id again. */
+function isChosen({ name }: Items, { id, incarnation, isOrphan }: RecordItem): boolean {
+  return ((incarnation ?? id) !== id || !isGeneratedId(id)) && !isOrphan && ownerOf(name) === name;
+}
+
+/** Frees the kept ids that have reached their age, or all of them once the program has lowered a limit. */
+export function expireIds(items: Finished, queue: QueueState, state: KeptState): void {
+  const { keepCompleted: keep = defaultRetention, limitsIds } = queue.settings;
+  const { nowMs } = items.view;
+  const isLimited =
+    limitsIds || keep.count < defaultRetention.count || keep.bytes < defaultRetention.bytes;
+  const ageMs = isLimited ? 0 : keep.ageMs;
+  const oldestMs = freeIdsUntil(items, state, nowMs - ageMs, purgedAtOnce);
+  if (oldestMs === undefined) return;
+  const endsMs = oldestMs + ageMs;
+  armQueue(items, queue, endsMs <= nowMs ? nowMs + 1 : Math.max(endsMs, nowMs + 1_000));
 }

@@ -93,7 +93,8 @@ export const claimItems = rule({
   since: 'always',
   args: claimShape,
   needs({ policy, takesTurns, longRunning, graceMs }) {
-    if (featureOfPolicy(policy) !== undefined) return 'retry-policies';
+    const ofPolicy = featureOfPolicy(policy);
+    if (ofPolicy !== undefined) return ofPolicy;
     if ((longRunning ?? graceMs) !== undefined) return 'graceful-claims';
     return (policy.isWorkflow ?? takesTurns) === undefined ? undefined : 'crash-isolation';
   },
@@ -167,6 +168,7 @@ export const claimItems = rule({
           generation,
           cuts,
           formerId: item.formerId,
+          isChecked: item.isChecked,
           hasStepKeys: item.hasStepKeys,
           pushedMs: item.pushedMs,
           startedMs: item.startedMs,
@@ -256,7 +258,8 @@ export const failItem = rule({
     deadlines: is.optional(is.list(deadlineShape)),
   }),
   needs({ policy, step, failure, deadlines, errorDetails }) {
-    if (featureOfPolicy(policy) !== undefined) return 'retry-policies';
+    const ofPolicy = featureOfPolicy(policy);
+    if (ofPolicy !== undefined) return ofPolicy;
     const added = policy.isWorkflow ?? step ?? failure ?? deadlines ?? errorDetails;
     return added === undefined ? undefined : 'workflows';
   },

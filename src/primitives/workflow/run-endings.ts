@@ -86,7 +86,7 @@ export const continueRun = rule({
   since,
   args: is.object({ ...endingFields, incarnation: traitFields.incarnation }),
   needs: ({ changes, incarnation }) =>
-    incarnation === undefined ? featureOfTraits(changes?.pushes) : 'incarnations',
+    featureOfTraits(changes?.pushes) ?? (incarnation === undefined ? undefined : 'incarnations'),
   isEssential: () => true,
   run(view, args, blobs): boolean {
     const { queue, claim, changes } = args;

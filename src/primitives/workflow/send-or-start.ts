@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import { hasFailedByWaiting } from '../queue/lifecycle.ts';
 import { openNativeQueue } from '../queue/open-queue.ts';
-import { checkPush, type Push, push, pushShape } from '../queue/push.ts';
+import { checkPush, featureOfTraits, type Push, push, pushShape } from '../queue/push.ts';
 import { isFinished } from '../queue/queue-state.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import * as is from '../shape.ts';
@@ -118,6 +118,7 @@ export const sendOrStart = rule({
   name: 'send-or-start',
   since: 'kept-events',
   args: is.object({ ...eventFields, start: pushShape, holding: is.optional(fenceShape) }),
+  needs: ({ start }) => featureOfTraits([start]),
   run(view, args, blobs): SendOutcome {
     const { queue, id } = args;
     const layout = openNativeQueue(view, 'write', queue, 'sendOrStart()');

@@ -91,7 +91,8 @@ export const recordStep = rule({
   since: 'always',
   args: recordShape,
   needs({ step, caught, supersedes, changes, rivals }) {
-    if (featureOfTraits(changes?.pushes) !== undefined) return 'item-traits';
+    const ofTraits = featureOfTraits(changes?.pushes);
+    if (ofTraits !== undefined) return ofTraits;
     if (rivals !== undefined) return 'branches';
     return featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes);
   },

@@ -6,6 +6,7 @@ import { toText } from '../byte-string.ts';
 import { incarnationOf } from '../queue/incarnation.ts';
 import { checkLength, storedInstance } from '../queue/item-texts.ts';
 import { backoffShape } from '../queue/item-traits.ts';
+import { keptStateOf } from '../queue/kept-ids.ts';
 import {
   backoffMsOf,
   claimRefShape,
@@ -170,7 +171,7 @@ export const failStep = rule({
     else
       step.retryAtMs =
         view.nowMs +
-        backoffMsOf(retryMs, args.backoff === 'fixed' ? 1 : step.failures!, args.jitter);
+        backoffMsOf(view, retryMs, args.backoff === 'fixed' ? 1 : step.failures!, args.jitter);
     pageOut(layout, item, journal);
     return copyOf(step);
   },
@@ -295,6 +296,21 @@ export const invokeChild = rule({
       isRenewed: earlier?.isRenewed === true,
     };
     const restarts = given.chosen && !isRerun && isRenewed(layout, item, ref);
+    const kept = given.chosen && child === undefined ? keptStateOf(children, id) : undefined;
+    // As for a retained child, a retry starts a cancelled one again, and a cut one whose result is gone.
+    const runsAgain = restarts || (isRerun && (kept === 'cancelled' || request.isCut));
+    if (kept !== undefined && !runsAgain) {
+      const text = `item "${toText(id)}" of queue "${toText(given.queue)}" has completed, but its result is no longer retained: raise keepCompleted, or give the child another id`;
+      const failure = failureText(text, 'answer-not-kept');
+      takeOutcome(
+        layout,
+        item,
+        step,
+        kept === 'completed' ? { id, state: 'failed', failure } : { id, state: kept },
+      );
+      pageOut(layout, item, journal);
+      return copyOf(step);
+    }
     const isOwner =
       (restarts && restartChild(children, child, request, { queue, item })) ||
       startChild(children, child, request);

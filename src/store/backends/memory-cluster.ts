@@ -2,6 +2,7 @@
  * The cluster behind `memoryStore`: the state machine that members replicate, without the
  * replication.
  */
+
 import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { ChannelHub } from '../../kv/channels/hub.ts';
@@ -14,6 +15,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import { type Logger, silentLogger } from '../../ports/logger.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import { embeddedRequestBytesMax } from '../../primitives/native/protocol.ts';
+import { quotaBytesDefault } from '../../primitives/queue/kept-ids.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
 import type { Lease } from './backend.ts';
@@ -28,6 +30,8 @@ export class MemoryCluster {
   readonly service: StoreService;
   /** Tests remove features to run at a lower level. */
   features: Features = allFeatures;
+  /** Only bounds the ids that queues keep. */
+  quotaBytes = quotaBytesDefault;
   readonly #leases = new Map<bigint, Cancel>();
   #lastLease = 0n;
   #index = 0;
@@ -77,6 +81,7 @@ export class MemoryCluster {
       supports: (release) => hasRelease(this.features, release),
       isRuledOut: (release) => !hasRelease(this.features, release),
       advanced: () => {},
+      quotaBytes: () => this.quotaBytes,
       space: () => spaceLevels.free,
       propose: async (command) => this.apply(command),
       readIndex: async () => {},

@@ -24,6 +24,7 @@ function member(overrides: Partial<StoreHost> = {}, t = rig()) {
     supports: () => true,
     isRuledOut: () => true,
     advanced: () => {},
+    quotaBytes: () => 2 ** 31,
     space: () => 0,
     readIndex: async () => {},
     propose: async (command) => machine.store.apply(command, undefined, allFeatures),

@@ -40,6 +40,7 @@ function member(features = allFeatures) {
     supports: () => true,
     isRuledOut: () => true,
     advanced: () => {},
+    quotaBytes: () => 2 ** 31,
     space: () => 0,
     readIndex: async () => {},
     propose: async (command, { caller }) => {

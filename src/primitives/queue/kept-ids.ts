@@ -1,0 +1,146 @@
+/**
+ * The chosen ids of finished items that the default `count` or `bytes` has removed before their `ageMs`.
+ * Such an id stays taken, so that a repeated push still does nothing on a busy queue.
+ *
+ * | Record | Holds |
+ * |---|---|
+ * | `#kept-id/QUEUE/ID` | the item's final state, and when it reached that |
+ * | `#kept-ids/QUEUE/STATE` | those ids, oldest first |
+ * | `#kept-id-heads` | the oldest time of each such index, to find the oldest id of the store |
+ * | `#kept-id-space` | how much space all of them take, and may take |
+ */
+import { type ByteString, leadingNumber, sortable, sortableLength } from '../byte-string.ts';
+import { SortedSet } from '../records/sorted-set.ts';
+import type { NativeView } from '../view.ts';
+import { type QueueState, queueKey } from './queue-state.ts';
+
+export const keptStates = ['completed', 'cancelled'] as const;
+export type KeptState = (typeof keptStates)[number];
+type KeptId = readonly [state: KeptState, sinceMs: number];
+
+interface Space {
+  bytes: number;
+  /** The leader's quota. Members can have different ones, so it is logged. */
+  quotaBytes: number;
+}
+
+/** The queue's record stays while it has any, because its timer is armed. */
+interface Queue {
+  readonly view: NativeView;
+  readonly name: ByteString;
+  readonly state: Readonly<QueueState>;
+}
+
+const quotaShare = 1 / 8;
+export const quotaBytesDefault = 2 * 2 ** 30;
+/** More than the longest id needs, so that the ids also shrink to a lowered quota. */
+const freedAtOnce = 32;
+const spaceKey = '#kept-id-space';
+
+const keyOf = (queue: ByteString, id: ByteString): ByteString => `#kept-id/${queue}/${id}`;
+const indexOf = ({ records }: NativeView, queue: ByteString, state: KeptState): SortedSet =>
+  new SortedSet(records, `#kept-ids/${queue}/${state}`);
+const headsOf = ({ records }: NativeView): SortedSet => new SortedSet(records, '#kept-id-heads');
+
+/** An id is in a record's key and in an index. The rest is their values and the storage's overhead. */
+const bytesOf = (queue: ByteString, id: ByteString): number => 2 * id.length + queue.length + 80;
+
+/** The final state of the item that had this id, if the id is kept. */
+export function keptStateOf({ view, name, state }: Queue, id: ByteString): KeptState | undefined {
+  return state.keptIds ? view.records.get<KeptId>(keyOf(name, id))?.[0] : undefined;
+}
+
+export function keepId(queue: Queue, id: ByteString, state: KeptState, sinceMs: number): void {
+  const { view, name } = queue;
+  freeId(queue, id);
+  view.records.create<KeptId>(keyOf(name, id), [state, sinceMs]);
+  view.records.markCold(keyOf(name, id));
+  changeIndex(view, name, state, (index) => index.add(sortable(sinceMs) + id));
+  const space = count(view, name, id, 1);
+  for (let left = freedAtOnce; left > 0 && space.bytes > space.quotaBytes * quotaShare; left--)
+    freeOldest(view);
+}
+
+/** Returns whether it was kept. */
+export function freeId(queue: Queue, id: ByteString): boolean {
+  if (keptStateOf(queue, id) === undefined) return false;
+  remove(queue.view, queue.name, id);
+  return true;
+}
+
+/** The oldest or newest kept id of a state, as its time and the id. */
+export function keptEntry({ view, name, state }: Queue, of: KeptState, end: 'oldest' | 'newest') {
+  if (!state.keptIds) return undefined;
+  const index = indexOf(view, name, of);
+  return end === 'oldest' ? index.first() : index.sliceBack('\xff', 1)[0];
+}
+
+/**
+ * Frees up to `limit` ids whose items finished by `untilMs`, as the entry's budget allows.
+ * @returns when the oldest remaining one finished
+ */
+export function freeIdsUntil(queue: Queue, state: KeptState, untilMs: number, limit: number) {
+  const { view, name } = queue;
+  for (let freed = 0; ; freed++) {
+    const oldest = keptEntry(queue, state, 'oldest');
+    if (oldest === undefined) return undefined;
+    const sinceMs = leadingNumber(oldest);
+    if (sinceMs > untilMs || freed === limit || (freed > 0 && view.isOverBudget)) return sinceMs;
+    remove(view, name, oldest.slice(sortableLength));
+  }
+}
+
+/** The quota that the ids keep to. Undefined until an id has been kept. */
+export const loggedQuota = ({ records }: Pick<NativeView, 'records'>): number | undefined =>
+  records.get<Space>(spaceKey)?.quotaBytes;
+
+export function setQuota(view: NativeView, quotaBytes: number): void {
+  editSpace(view).quotaBytes = quotaBytes;
+}
+
+function freeOldest(view: NativeView): void {
+  const [name, state] = headsOf(view).first()!.slice(sortableLength).split('/') as [
+    string,
+    KeptState,
+  ];
+  const id = indexOf(view, name, state).first()!.slice(sortableLength);
+  remove(view, name, id);
+  const queue = view.records.edit<QueueState>(queueKey(name));
+  queue.freedIds = (queue.freedIds ?? 0) + 1;
+  view.reportDrop({ queue: name, id, count: 1, reason: 'ids-full' });
+}
+
+function remove(view: NativeView, queue: ByteString, id: ByteString): void {
+  const [state, sinceMs] = view.records.get<KeptId>(keyOf(queue, id))!;
+  view.records.delete(keyOf(queue, id));
+  changeIndex(view, queue, state, (index) => index.delete(sortable(sinceMs) + id));
+  count(view, queue, id, -1);
+}
+
+function changeIndex(
+  view: NativeView,
+  queue: ByteString,
+  state: KeptState,
+  change: (index: SortedSet) => void,
+): void {
+  const index = indexOf(view, queue, state);
+  const oldestTime = (): string | undefined => index.first()?.slice(0, sortableLength);
+  const before = oldestTime();
+  change(index);
+  const after = oldestTime();
+  if (after === before) return;
+  if (before !== undefined) headsOf(view).delete(`${before}${queue}/${state}`);
+  if (after !== undefined) headsOf(view).add(`${after}${queue}/${state}`);
+}
+
+function count(view: NativeView, name: ByteString, id: ByteString, change: 1 | -1): Space {
+  const queue = view.records.edit<QueueState>(queueKey(name));
+  queue.keptIds = (queue.keptIds ?? 0) + change || undefined;
+  const space = editSpace(view);
+  space.bytes += change * bytesOf(name, id);
+  return space;
+}
+
+const editSpace = ({ records }: NativeView): Space =>
+  records.edit<Space | undefined>(spaceKey) ??
+  records.set<Space>(spaceKey, { bytes: 0, quotaBytes: quotaBytesDefault });
