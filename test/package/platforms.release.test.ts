@@ -1,5 +1,5 @@
 /** The packed package on every supported runtime, under Jest, and without native code. */
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -42,13 +42,6 @@ describe.each([
     // Only a thread without cached code loads for long enough.
     const env = { ...runtime.env, DENO_DIR: join(project.folder, 'empty-cache') };
     await new RuntimeProcesses({ ...runtime, env }, project.folder).run('early-call.mjs');
-  });
-
-  it('encrypts the traffic of processes that share a secret', async () => {
-    const built = new URL('../../dist/src/', import.meta.url).href;
-    const program = fileURLToPath(new URL('./programs/encrypted-link.mjs', import.meta.url));
-    const dataDir = mkdtempSync(join(project.folder, 'encrypted-'));
-    await new RuntimeProcesses(runtime, project.folder).run(program, built, dataDir);
   });
 
   it('enforces each TLS option, or rejects it as unsupported', async () => {

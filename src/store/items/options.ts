@@ -9,8 +9,14 @@ import {
 } from '../../base/check-number.ts';
 import { type NamesOf, readOptions, readValue, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import { itemNameLengthMax, traitFields, versionMax } from '../../primitives/queue/item-traits.ts';
-import { backoffMsMax, type RetryPolicy } from '../../primitives/queue/lifecycle.ts';
+import {
+  itemNameLengthMax,
+  type RetryDefaults,
+  traitFields,
+  unsetBits,
+  versionMax,
+} from '../../primitives/queue/item-traits.ts';
+import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import { wireName } from '../backends/key-layout.ts';
@@ -20,7 +26,7 @@ import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
 
 /**
- * Options of a queue. Retry options apply to the workers of this object. The limits and retentions are
+ * Options of a queue. Retry options apply to the workers of this object, and to its pushes. The limits and retentions are
  * stored with the queue on its first `push()` or `work()`, and stay until they are set again.
  */
 export interface QueueOptions {
@@ -28,7 +34,7 @@ export interface QueueOptions {
   readonly visibilityMs?: number;
   /** How often an item is started before it is dead-lettered. Default 5. */
   readonly attempts?: number;
-  /** The backoff before the first retry. It doubles each time, up to an hour. Default 1,000. */
+  /** The backoff before the first retry. It doubles each time, up to an hour or itself. Default 1,000. */
   readonly retryMs?: number;
   /** Whether the backoff doubles each time, or stays at `retryMs`. Default `exponential`. */
   readonly backoff?: 'fixed' | 'exponential';
@@ -43,7 +49,7 @@ export interface QueueOptions {
   readonly versionTimeoutMs?: number;
   /**
    * What the ids derive from when this queue's handlers push items without one: each item's `payload`, or its
-   * `position` among the pushes. Default `position`, with a warning if a handler pushes several.
+   * `position` among the pushes. Default `position`.
    */
   readonly pushIds?: 'payload' | 'position';
   /** Shortens each backoff by a random share of up to this much, from 0 to 1. Default 0. */
@@ -132,6 +138,10 @@ export interface QueueConfig {
   readonly newerPolicy: Pick<RetryPolicy, 'version' | 'crashes' | 'backoff'>;
   /** How long to wait for code that should have stopped. It is below the timeout only by default. */
   readonly stallMs: number;
+  /** The retry options that were set, for the items that this object pushes. */
+  readonly retryDefaults: RetryDefaults | undefined;
+  /** The others, as `unsetBits`. */
+  readonly unset: number;
   readonly jitter: number;
   readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
@@ -153,7 +163,7 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
   checkInteger('version', options.version, 0, versionMax);
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
-  checkRetryMs(retryMs);
+  checkNumber('retryMs', retryMs);
   const stored = Object.entries({
     concurrency: ifGiven('concurrency', options.concurrency, limitOf),
     groupConcurrency: ifGiven('groupConcurrency', options.groupConcurrency, limitOf),
@@ -161,6 +171,9 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     keepCompleted: ifGiven('keepCompleted', options.keepCompleted, (name, keep) =>
       retentionOf(name, keep, defaultRetention),
     ),
+    limitsIds:
+      options.keepCompleted?.count === defaultRetention.count ||
+      options.keepCompleted?.bytes === defaultRetention.bytes,
     keepFailed: ifGiven('keepFailed', options.keepFailed, (name, keep) =>
       retentionOf(name, keep, unlimited),
     ),
@@ -168,12 +181,19 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
       Math.max(1, wireDuration(durationOf(name, ms))),
     ),
   }).filter(([, value]) => value);
+  const policy = {
+    visibilityMs: wireDuration(visibilityMs),
+    attempts: wireCount(attempts),
+    retryMs: wireDuration(retryMs),
+  };
+  const retries = { ...policy, backoff: options.backoff };
+  const names = Object.keys(unsetBits) as (keyof RetryDefaults)[];
+  const set = names.filter((name) => options[name] !== undefined);
   return {
-    policy: {
-      visibilityMs: wireDuration(visibilityMs),
-      attempts: wireCount(attempts),
-      retryMs: wireDuration(retryMs),
-    },
+    retryDefaults:
+      set.length === 0 ? undefined : Object.fromEntries(set.map((name) => [name, retries[name]])),
+    unset: names.reduce((bits, name) => (set.includes(name) ? bits : bits | unsetBits[name]), 0),
+    policy,
     newerPolicy: {
       version: options.version || undefined,
       crashes: ifGiven('crashes', options.crashes, crashesOf) || undefined,
@@ -185,14 +205,6 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     abandonAfterMs: ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
     settings: stored.length === 0 ? undefined : Object.fromEntries(stored),
   };
-}
-
-export function checkRetryMs(retryMs: number): void {
-  checkNumber('retryMs', retryMs);
-  if (retryMs > backoffMsMax)
-    warnOnce(
-      `\`retryMs\` is cut to the maximum of ${backoffMsMax}: to wait longer, use run.postpone()`,
-    );
 }
 
 /** Converts an option unless it is absent. */
@@ -265,7 +277,7 @@ export function itemNameOf(name: string, given: string): string {
 }
 
 export function retryMsOf(_: string, retryMs: number): number {
-  checkRetryMs(retryMs);
+  checkNumber('retryMs', retryMs);
   return wireDuration(retryMs);
 }
 

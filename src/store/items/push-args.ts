@@ -1,11 +1,13 @@
 /** Turns the options of one item into its id and the arguments of its push. */
 
 import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { getter } from '../../base/prototypes.ts';
-import type { Traits } from '../../primitives/queue/item-traits.ts';
+import type { RetryDefaults, Traits } from '../../primitives/queue/item-traits.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import { notePush } from '../runtime/interruptions.ts';
 import { activeTrace } from '../runtime/tracing.ts';
 import { itemIdsOf } from './item-ids.ts';
@@ -24,9 +26,11 @@ import type { QueueContext } from './queue-context.ts';
 
 /** Do not copy `push` before it is sent: `runAt` and `attempts` make some of its fields getters. */
 export function describePush(
-  { core, name, queue, newerPolicy: { version } }: QueueContext,
+  context: QueueContext,
   options: ItemOptions,
 ): Omit<PreparedPush, 'body'> {
+  const { core, name, queue, retryDefaults } = context;
+  const { version } = context.newerPolicy;
   const { clock } = core;
   notePush();
   const leastMs = options.delayMs ?? 0;
@@ -38,6 +42,8 @@ export function describePush(
     runAtMs === undefined ? leastMs : Math.max(leastMs, runAtMs - clock.wallMs());
   const delayMs = delayNow();
   const chosenId = ifGiven('id', options.id, nameOf);
+  if (chosenId !== undefined && options.ifExists === undefined)
+    rejectOwnId(context, chosenId, options.id!);
   const priority = ifGiven('priority', options.priority, priorityOf);
   const group = ifGiven('group', options.group, nameOf);
   const inOrder = !delayMs && !priority && group === undefined;
@@ -58,6 +64,7 @@ export function describePush(
   if (runAtMs !== undefined)
     defineGetter(push, 'delayMs', () => wireDuration(delayNow()) || undefined);
   if (version !== undefined) Object.assign(push, { version });
+  if (retryDefaults !== undefined) addRetryDefaults(core, push, retryDefaults);
   const { retryMs, backoff, keepCompleted, keepFailed } = options;
   if ((options.name ?? retryMs ?? backoff ?? keepCompleted ?? keepFailed) !== undefined)
     addTraits(core, name, push, {
@@ -68,6 +75,28 @@ export function describePush(
       keepFailed: keepOf(keepFailed),
     });
   return { id, push };
+}
+
+/** Ignoring the push would end the job's chain, and replacing the item would make a crawler loop on a self-link. */
+function rejectOwnId({ core, name, queue }: QueueContext, wireId: string, id: string): void {
+  const job = handlerContext.current.work?.job;
+  if (job?.init.item?.id !== wireId || job.init.item.queue !== queue) return;
+  if (!job.isRunning || job.init.start.client !== core.client) return;
+  throw new QuorateError(
+    'item-exists',
+    `item "${id}" of queue "${name}" pushes its own id: pass ifExists: 'replace' to run it again, or 'ignore' to do nothing`,
+  );
+}
+
+/** A new store learns the cluster's level only before it sends its first call. */
+function addRetryDefaults(
+  { executor: { cluster } }: Core,
+  push: object,
+  retryDefaults: RetryDefaults,
+): void {
+  const usable = () => (cluster.has('producer-retries') ? retryDefaults : undefined);
+  if (cluster.mode === undefined) defineGetter(push, 'retryDefaults', usable);
+  else Object.assign(push, { retryDefaults: usable() });
 }
 
 /** Plain etcd rejects all of them but `name`, which is harmless to drop. */

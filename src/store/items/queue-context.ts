@@ -8,7 +8,6 @@ import { optionOf, type QueueConfig } from './options.ts';
 /** What a workflow has beyond the settings of a queue. */
 export interface WorkflowSettings {
   readonly stepTimeoutMs: number | undefined;
-  readonly onMismatch: 'warn' | 'fail';
 }
 
 export interface QueueContext<Value = unknown> extends QueueConfig {

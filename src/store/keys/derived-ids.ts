@@ -5,7 +5,6 @@
 
 import { stringifyJson } from '../../base/json.ts';
 import { latin1 } from '../../base/latin1.ts';
-import { type WarningLogger, warnOnce } from '../../base/warnings.ts';
 import { packItems } from '../../primitives/queue/item-pack.ts';
 import { placeAt } from '../../primitives/queue/key-layout.ts';
 import type { Push } from '../../primitives/queue/push.ts';
@@ -26,12 +25,6 @@ export interface Origin {
   /** Differs from that of all other work. */
   readonly path: readonly (string | number)[];
   readonly pushIds: PushIds | undefined;
-  /** For the warning about an unset `pushIds`. */
-  readonly pusher: {
-    readonly kind: 'queue' | 'schedule';
-    readonly name: string;
-    readonly logger: WarningLogger;
-  };
 }
 
 const hashDigits = 24;
@@ -39,6 +32,17 @@ const derivedForm = /^\d{15}-[0-9a-f]{24}/;
 
 /** Whether an incarnation comes from {@link derivedId}. Those of the store and of `ItemIds` are shorter. */
 export const isDerived = (incarnation: string): boolean => derivedForm.test(incarnation);
+
+/**
+ * Whether a derived id's handler has pushed others to the same queue. An id without a dot then states its
+ * incarnation, which is the id itself anyway, so that every release accepts the mark.
+ */
+export function isOneOfSeveral(
+  id: string,
+  item: { readonly incarnation?: string | undefined },
+): boolean {
+  return id.includes('.') || item.incarnation === id;
+}
 
 /** Undefined if there is nothing to derive it from. */
 export function derivedId(
@@ -59,6 +63,8 @@ interface Prepared {
 /** Numbers the pushes of one attempt, by origin and queue. */
 export class DerivedIds {
   readonly #latest = new Map<string, { readonly position: number; readonly stem: string }>();
+  /** By queue. */
+  readonly #firstPushes = new Map<string, Push>();
   /** How often each payload was pushed, by the id of the first such push. */
   readonly #occurrences = new Map<string, number>();
 
@@ -80,7 +86,15 @@ export class DerivedIds {
         : this.#byPosition(origin, push);
     if (id === undefined) return prepared;
     Object.assign(push, { id });
+    this.#markIfSeveral(push);
     return { ...prepared, id };
+  }
+
+  #markIfSeveral(push: Push): void {
+    const first = this.#firstPushes.get(push.queue);
+    if (first === undefined) return void this.#firstPushes.set(push.queue, push);
+    for (const each of [first, push])
+      if (!isOneOfSeveral(each.id, each)) Object.assign(each, { incarnation: each.id });
   }
 
   #byPayload(origin: Origin, { push, body }: Prepared, value: unknown): string | undefined {
@@ -108,15 +122,7 @@ export class DerivedIds {
     const stem = slot > 0 ? latest!.stem : derivedId(origin, queue, position);
     if (stem === undefined) return undefined;
     this.#latest.set(key, { position, stem });
-    if (position === 1 && origin.pushIds === undefined) warnAboutPositions(origin.pusher);
     // A dot lets items share a record. That must not depend on options, which can vary with the time.
     return position === 0 ? stem : `${stem}.${slot.toString(16)}`;
   }
-}
-
-function warnAboutPositions({ kind, name, logger }: Origin['pusher']): void {
-  warnOnce(
-    `a handler of ${kind} "${name}" pushes several items without ids, so one can get another's id if a recovery changes the list: choose the ids, or set this ${kind}'s option \`pushIds\` to 'payload' or 'position'`,
-    logger,
-  );
 }

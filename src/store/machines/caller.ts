@@ -1,5 +1,4 @@
 /** Finds the handler that is calling a command. */
-import { warnOnce } from '../../base/warnings.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import type { KeyKeeper, Work } from '../runtime/work.ts';
@@ -46,12 +45,9 @@ function names(key: string, { init: { id }, stepPrefix, hasSucceeded }: Work): b
   return stepPrefix !== undefined && key.includes(stepPrefix);
 }
 
-/** A workflow's code outside steps runs again on every resume. */
-export function warnIfReplayed(core: Core, command: string): void {
+/** A workflow's code outside steps runs again on every resume, so its next durable call fails the run. */
+export function noteUnkeyedCommand(command: string): void {
   const { work, call } = handlerContext.current;
-  if (work?.init.isWorkflow !== true || !work.isRunning || call?.step !== undefined) return;
-  warnOnce(
-    `a workflow calls the command ${command} outside a step, so each resume repeats it: move it into run.step(), and pass the step's id as the idempotencyKey`,
-    core.logger,
-  );
+  if (work?.init.isWorkflow && work.isRunning && call?.step === undefined)
+    work.repeatedCommand ??= command;
 }

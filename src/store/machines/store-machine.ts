@@ -25,7 +25,7 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { noteCaller, warnIfReplayed } from './caller.ts';
+import { noteCaller, noteUnkeyedCommand } from './caller.ts';
 import { ChangeListener } from './change-listener.ts';
 import { CommandCall, type CommandInit } from './command-call.ts';
 import type { Copy } from './copy.ts';
@@ -278,7 +278,7 @@ export class StoreMachine<
     options = readOptions(options, commandOptionNames);
     const key = IdempotencyKey.of(command.name, options);
     const isOpening = command.run === this.#state.storeInitialValues;
-    if (key === undefined && !isOpening) warnIfReplayed(this.#core, command.name);
+    if (key === undefined && !isOpening) noteUnkeyedCommand(command.name);
     const holding = fenceOf(options.holding);
     const handler = handlerContext.bind(command.run as CommandInit['handler']);
     const value = command.schema === undefined ? given : checked(command.schema, given);

@@ -63,6 +63,12 @@ export function storeRegistry(core: Core): Registry {
     ['queue'],
     ({ name, droppedEvents }) => (droppedEvents ? [[{ queue: name }, droppedEvents]] : []),
   );
+  ofQueues(
+    'queue_ids_freed_early_total',
+    'Chosen ids that were freed before keepCompleted.ageMs, because kept ids filled an eighth of the quota.',
+    ['queue'],
+    ({ name, freedIds }) => (freedIds ? [[{ queue: name }, freedIds]] : []),
+  );
   addStoredSchedules(core, registry);
   const ofFailures = source(core, registry, async () => [...core.failedAttempts]);
   ofFailures(

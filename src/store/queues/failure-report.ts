@@ -6,6 +6,7 @@ import { hasCode } from '../backends/calls/failures.ts';
 import { describeFailure } from '../items/failure-text.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { policyOf } from '../items/queue-context.ts';
+import { isMistake } from '../workflows/mistakes.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
 import { isRecordedFailure, prepareFailure, prepareNextAttempt } from '../workflows/run-reports.ts';
 import type { StepHost } from '../workflows/step-host.ts';
@@ -20,7 +21,7 @@ export interface Failed {
 }
 
 function skipsAttempts({ err, steps, isFatal }: Failed): boolean {
-  if (isFatal && hasCode(err, 'workflow-mismatch')) return true;
+  if (isFatal && (hasCode(err, 'workflow-mismatch') || isMistake(err))) return true;
   return isRecordedFailure(steps, err) || isPermanent(err) || hasCode(err, 'step-limit');
 }
 

@@ -1,6 +1,8 @@
 /** One call of a queue's handler. It belongs to one attempt, unless its run stays in memory between them. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { countOfWire } from '../../base/check-number.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
@@ -10,6 +12,7 @@ import { jsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Work } from '../runtime/work.ts';
+import { mistakeError } from '../workflows/mistakes.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { postponeMsOf } from '../workflows/pause-times.ts';
 import { addCalls } from '../workflows/run-calls.ts';
@@ -52,11 +55,15 @@ export class Handling<
   }
 
   runner(): StepRunner {
-    if (this.#hasReturned) this.#warnAboutLostWork();
+    if (this.#hasReturned && this.#needsEveryCall) warnAbout(this.host.context, 'lateCall');
     if (this.steps !== undefined) return this.steps;
     const steps = new StepRunner(this.host);
     this.writes.onWrite = shortLived(() => {
-      if (steps.context.step !== undefined) warnAbout(this.host.context, 'runWritesInStep');
+      if (!steps.callbacks.isInside(steps.context.step)) return;
+      const error = mistakeError(this.host.context, 'runWritesInStep', 'used run.writes');
+      steps.reject(error);
+      // The step must not be recorded as done.
+      throw error;
     });
     this.steps = steps;
     return steps;
@@ -90,14 +97,18 @@ export class Handling<
     return withSignal(run, this.signal) as ItemRun;
   }
 
-  returned(): void {
+  /** Call it when the handler has returned. Returns the error to fail with, if it has left work behind. */
+  returned(): QuorateError | undefined {
     this.#hasReturned = true;
-    if (this.steps?.rules.hasUnfinishedWork) this.#warnAboutLostWork();
+    const call = this.#needsEveryCall ? this.steps?.rules.unfinishedWork() : undefined;
+    return (
+      call && mistakeError(this.host.context, 'unawaitedCall', `returned before "${call.ref.name}"`)
+    );
   }
 
-  #warnAboutLostWork(): void {
-    const { context } = this.host;
-    if (context.workflow && !this.steps?.rules.hasRaced) warnAbout(context, 'unawaitedCall');
+  /** The losers of a native race cannot always be told from forgotten calls. */
+  get #needsEveryCall(): boolean {
+    return this.host.context.workflow !== undefined && !this.steps?.rules.hasRaced;
   }
 
   moveTo(host: Host): void {

@@ -1,6 +1,6 @@
 /** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
 
-import { CancelController } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { shortLived } from '../../base/short-lived.ts';
@@ -26,7 +26,7 @@ import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
 import type { Work } from '../runtime/work.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
-import { warnAbout, warnAboutOwnPush } from '../workflows/misuse.ts';
+import { warnAbout } from '../workflows/misuse.ts';
 import { MissingPatch } from '../workflows/patch-check.ts';
 import { complete, continueAsNew } from '../workflows/run-reports.ts';
 import type { Suspension } from '../workflows/step-host.ts';
@@ -34,8 +34,8 @@ import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
 import { AttemptTimeout, type TimedAttempt } from './attempt-timeout.ts';
 import { keepingClaim } from './claim-extension.ts';
+import { awaitBackup, mustAwaitBackup } from './derived-start.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
-import type { FreedIds } from './freed-ids.ts';
 import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
 import type { OldCode } from './old-code.ts';
 import type { Listeners } from './work-options.ts';
@@ -46,8 +46,8 @@ export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 export interface AttemptOwner {
   readonly context: QueueContext;
   readonly handler: ItemHandler<unknown>;
-  /** Whether the worker has stopped starting handlers. */
-  readonly quitting: boolean;
+  /** Fires when the worker stops starting handlers. */
+  readonly quit: CancelSignal;
   /** Whether the worker has aborted its running handlers. */
   readonly stopping: boolean;
   /** Whether the worker has used half of its `drainMs`. */
@@ -55,7 +55,6 @@ export interface AttemptOwner {
   readonly abandonAfterMs: number;
   readonly listeners: Listeners;
   readonly oldCode: OldCode;
-  readonly freedIds: FreedIds;
   readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
   /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(attempt: ItemAttempt): void;
@@ -96,6 +95,8 @@ export class ItemAttempt implements TimedAttempt {
   #isFatal = false;
   /** Created when the handler's signal aborts, and fired when the handler ends. */
   #stopped: CancelController | undefined;
+  /** Ends the wait for a backup. */
+  #unwanted: CancelController | undefined;
   #report: Promise<void> | undefined;
 
   constructor(owner: AttemptOwner, session: Session, claim: ClaimRef, details: GrantDetails) {
@@ -156,7 +157,7 @@ export class ItemAttempt implements TimedAttempt {
       const value = await decoded(format, key, body);
       handling.value = value;
       if (this.details.hasSteps) await handling.runner().load();
-      if (this.#mayStart()) {
+      if ((!mustAwaitBackup(this) || (await this.#awaitBackup())) && this.#mayStart()) {
         this.#owner.listeners.onStarted?.(handling.info);
         const handle = () =>
           handlerContext.enter({ work: handling.work }, () =>
@@ -174,8 +175,13 @@ export class ItemAttempt implements TimedAttempt {
     return handling.host.#settle(outcome);
   }
 
+  #awaitBackup(): Promise<boolean> {
+    this.#unwanted = new CancelController();
+    return awaitBackup(this, [this.#owner.quit, this.#unwanted]);
+  }
+
   #mayStart(): boolean {
-    return !this.#owner.quitting && !this.aborted && this.session.alive;
+    return !this.#owner.quit.aborted && !this.aborted && this.session.alive;
   }
 
   #adopt(kept: Handling<ItemAttempt>): boolean {
@@ -204,7 +210,8 @@ export class ItemAttempt implements TimedAttempt {
     }
     const isDone = outcome !== undefined && postponeMs === undefined && !isCutShort;
     if (isCutShort) this.#logInterrupted();
-    if (isDone) this.#handling.returned();
+    const mistake = isDone ? this.#handling.returned() : undefined;
+    if (mistake !== undefined && !isSuspended) steps!.reject(mistake, []);
     if (steps !== undefined) await steps.state.settled('returned');
     if (isSuspended) {
       // The store completes it unless a worker has started it again. Otherwise it must run again.
@@ -226,6 +233,7 @@ export class ItemAttempt implements TimedAttempt {
   /** @param isStop the worker is stopping, so a handler that sees the signal and returns has not finished */
   abort(reason: unknown, isStop = false): void {
     this.aborted = true;
+    this.#unwanted?.fire(reason);
     const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
     if (this.#handling.host === this) this.#handling.signal.abort(() => reason, onSeen);
     this.steps?.state.abort(isStop);
@@ -393,7 +401,6 @@ export class ItemAttempt implements TimedAttempt {
     const { writes } = returned;
     const { core, queue } = this.context;
     const args = { queue, claim: this.claim, result, changes: writes?.changes };
-    if (writes !== undefined) warnAboutOwnPush(this.context, this.claim, writes);
     let attempts = 0;
     const isFinal = (error: unknown): boolean =>
       isEndRejected(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
@@ -407,7 +414,6 @@ export class ItemAttempt implements TimedAttempt {
       );
       if (isCompleted) {
         this.work.succeeded(core.work);
-        this.#owner.freedIds.completed(this);
         this.#owner.listeners.onCompleted?.(this.#handling.info, returned.result);
       }
       if (isCompleted || attempts > 1 || isLate) return isCompleted;

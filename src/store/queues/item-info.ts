@@ -116,6 +116,8 @@ export interface QueueInfo {
   readonly awaitingCode?: number;
   /** How many events of the send-or-start transaction were ever dropped unread. Absent if none were. */
   readonly droppedEvents?: number;
+  /** How many chosen ids were ever freed early, for lack of space. Absent if none were. */
+  readonly freedIds?: number;
 }
 
 export async function queueInfo(
@@ -123,7 +125,7 @@ export async function queueInfo(
   queue: string,
   options: CallOptions,
 ): Promise<QueueInfo> {
-  const { counts, totals, oldestAgeMs, settings, awaitingCode, droppedEvents } = (
+  const { counts, totals, oldestAgeMs, settings, awaitingCode, droppedEvents, freedIds } = (
     await executor.run(queueStats, queue, options)
   ).value;
   const paused = settings.paused === true;
@@ -135,6 +137,7 @@ export async function queueInfo(
     paused,
     ...(awaitingCode && { awaitingCode }),
     ...(droppedEvents && { droppedEvents }),
+    ...(freedIds && { freedIds }),
   });
 }
 

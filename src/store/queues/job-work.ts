@@ -13,6 +13,7 @@ export function jobWork(host: StepHost, isRunning: () => boolean): Work {
   return new Work({
     id: isHook ? id.slice(id.indexOf(':') + 1) || id : id,
     name: `${queue}/${incarnationOf(claim.id, details) ?? claim.id}`,
+    item: { queue, id: claim.id },
     clock: context.core.clock,
     start: { client: context.core.client, revision: claim.token },
     isWorkflow: context.workflow !== undefined,

@@ -76,7 +76,6 @@ import {
 } from './item-info.ts';
 import { listenersOf } from './listeners.ts';
 import { type ListedItem, type ListOptions, listOf } from './listing.ts';
-import { warnAboutRunningId } from './own-push.ts';
 import { PendingPush } from './pending-push.ts';
 import { type PurgeOptions, purgeQueue } from './purge.ts';
 import { type RescheduleOptions, reschedule } from './reschedule.ts';
@@ -134,7 +133,6 @@ export class Queue<Value, Given = Value> {
         options = readOptions(options, pushOptionNames);
         const context = this.#context;
         const described = describePush(context, options);
-        warnAboutRunningId(context, described.id, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
         return new PendingPush(context, described, options).start(body, this.#settings);
       }),
@@ -162,9 +160,7 @@ export class Queue<Value, Given = Value> {
             'an object such as { value, id, priority, group, delayMs }',
           );
         const { value, ...itemOptions } = item;
-        const id = writes.push<Given>(this, value, itemOptions);
-        warnAboutRunningId(this.#context, id, itemOptions);
-        return id;
+        return writes.push<Given>(this, value, itemOptions);
       });
       return this.#pushAll(ids, buffer.encode(), options);
     };

@@ -71,7 +71,7 @@ export async function resultOf(
     if (result === resultNotKept)
       throw new QuorateError(
         'answer-not-kept',
-        `${subject} has completed, but its result was too large or not JSON`,
+        `${subject} has completed, but its result was too large or not JSON, or is no longer retained`,
       );
     return result === undefined ? undefined : JSON.parse(result);
   } catch (error) {

@@ -115,8 +115,16 @@ export class StoredSettings {
     if (option !== undefined)
       await core.executor.cluster.require('native', optionOf(name, option), limits);
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
-    if (settings !== undefined)
-      await core.executor.run(configureQueue, { queue, settings }, limits);
+    if (settings === undefined) return;
+    const { cluster } = core.executor;
+    if (settings.limitsIds) await core.client.retry(limits, (attempt) => cluster.check(attempt));
+    // Below that level, every limit frees ids anyway.
+    const limitsIds = (settings.limitsIds && cluster.has('kept-ids')) || undefined;
+    await core.executor.run(
+      configureQueue,
+      { queue, settings: { ...settings, limitsIds } },
+      limits,
+    );
   }
 }
 

@@ -20,7 +20,6 @@ import { awaitedQueuesOf } from './awaited-queues.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { claimSlotsOf } from './claim-slots.ts';
 import type { LiveConcurrency } from './concurrency.ts';
-import { FreedIds } from './freed-ids.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
 import { LongAttempts } from './long-attempts.ts';
@@ -50,7 +49,6 @@ export class Worker implements AttemptOwner {
   readonly oldCode: OldCode;
   readonly #concurrency: LiveConcurrency;
   readonly #quit: CancelController;
-  readonly freedIds: FreedIds;
   readonly #stop: CancelController;
   /** Attempts whose outcome has not committed. */
   readonly #attempts = new Set<ItemAttempt>();
@@ -86,13 +84,12 @@ export class Worker implements AttemptOwner {
     this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
-    this.freedIds = new FreedIds(context, quit);
     this.#longAttempts = new LongAttempts(context, this.#attempts);
     this.#scan = new KeyScan(context, quit);
   }
 
-  get quitting(): boolean {
-    return this.#quit.aborted;
+  get quit(): CancelController {
+    return this.#quit;
   }
 
   get stopping(): boolean {
@@ -125,12 +122,6 @@ export class Worker implements AttemptOwner {
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
     );
-    const isRunning = (queue: string, id: string): boolean => {
-      if (queue === name)
-        for (const each of this.#attempts) if (each.id === id) return each.undecided;
-      return false;
-    };
-    core.workers.add(isRunning);
     core.work.attempts.add(this.#handlers);
     const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#quit };
     while (!this.#quit.aborted) {
@@ -143,7 +134,6 @@ export class Worker implements AttemptOwner {
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
     this.#longAttempts.stop();
-    core.workers.delete(isRunning);
     core.work.attempts.delete(this.#handlers);
     for (const { work } of this.#handlers) core.work.abandon(work);
     unregister();
@@ -258,7 +248,9 @@ export class Worker implements AttemptOwner {
    */
   async #claim(session: Session, isolation: number): Promise<Reply<Claimed>> {
     const { core, queue, workflow } = this.context;
-    const policy = policyOf(this.context);
+    const { unset } = this.context;
+    const own = policyOf(this.context);
+    const policy = core.executor.cluster.has('producer-retries') ? { ...own, unset } : own;
     const fromMs = this.#scan.fromMs();
     const { isNative } = core.executor.cluster;
     const args = {
@@ -358,7 +350,7 @@ export class Worker implements AttemptOwner {
       for (const attempt of this.#attempts) {
         if (attempt.session !== session) continue;
         attempt.abort(reason);
-        if (!session.wasBlocked && !this.quitting) this.#reportLost(attempt);
+        if (!session.wasBlocked && !this.#quit.aborted) this.#reportLost(attempt);
       }
       // The store may have been restored to an earlier state.
       this.keptRuns.clear();

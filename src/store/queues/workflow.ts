@@ -21,11 +21,8 @@ import type { QueueWorkOptions } from './work-options.ts';
 export interface WorkflowOptions extends QueueOptions {
   /** How long one attempt of a step may take. Default: `visibilityMs`, restarted by `run.progress()`. */
   readonly timeoutMs?: number;
-  /**
-   * What a run does when changed code starts a new call before it has reached the recorded ones. It always
-   * logs that, and with `'fail'` the item fails before the call runs. Default: `'warn'`.
-   */
-  readonly onMismatch?: 'warn' | 'fail';
+  /** A mismatch always fails the run. Default `'fail'`. @hidden */
+  readonly onMismatch?: 'fail';
 }
 
 /** The result of `run.race()`: the key of the branch that settled first, and what it returned. */
@@ -118,11 +115,11 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
     options = readOptions(options, {
       ...queueOptionNames,
       timeoutMs: 'number',
-      onMismatch: ['warn', 'fail'],
+      onMismatch: ['fail'],
     });
-    const { timeoutMs, onMismatch = 'warn', ...queueOptions } = options;
+    const { timeoutMs, onMismatch: _, ...queueOptions } = options;
     checkNumber('timeoutMs', timeoutMs, { min: 1 });
-    super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs, onMismatch });
+    super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs });
   }
 
   /**

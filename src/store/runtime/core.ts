@@ -46,8 +46,6 @@ export class Core {
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
    */
   readonly quarantine = { taken: false };
-  /** Each worker of this store, as a test of whether it is running an item. */
-  readonly workers = new Set<(queue: string, id: string) => boolean>();
   readonly work = new StoreWork();
   /** The queues whose stored schedules this store has used, for the metrics. */
   readonly scheduledQueues = new Set<string>();

@@ -13,6 +13,8 @@ export interface WorkInit {
   readonly clock: Clock;
   /** The client of its store, and the revision of its claim or lock. */
   readonly start: { readonly client: object; readonly revision: number };
+  /** A job's queue and id, as they are on the wire. */
+  readonly item?: { readonly queue: string; readonly id: string };
   /** The id that a job's handler sees. */
   readonly id?: string;
   /** The outermost work around a `once()`. */
@@ -34,6 +36,8 @@ export class Work {
   hasSucceeded = false;
   /** How the ids of its steps begin, once one has started. */
   stepPrefix: string | undefined;
+  /** A command without a key that a workflow has called outside its steps. */
+  repeatedCommand: string | undefined;
   /** The machines in which it holds keys. They may have closed since, or belong to another store. */
   keepers: Set<KeyKeeper> | undefined;
   /** When the handler settled, or was last dropped. */

@@ -171,7 +171,6 @@ export class JobRunner {
         timeMs: Math.max(0, Date.parse(time)),
         path: ['schedule', name, time],
         pushIds,
-        pusher: { kind: 'schedule', name, logger: this.#core.logger },
       });
     const call = (signal: AbortSignal) =>
       runWork(run, () =>

@@ -36,7 +36,7 @@ export class History {
   /** By branch, and then by a step's key. A race or map is listed by its path, with its latest step. */
   readonly #unreached = new Map<string, Map<string, Step>>();
   readonly #reachedGroups = new Set<string>();
-  /** The branches whose unreached calls may be those of a parallel lane that has fallen behind. */
+  /** The branches whose unreached calls may be those of a parallel lane that has fallen behind, or were passed before. */
   readonly #lagging = new Set<string>();
   readonly #enteredLocks = new Set<object>();
   #hasReported = false;
@@ -45,10 +45,6 @@ export class History {
   constructor(link: HostLink, records: StepRecords) {
     this.#link = link;
     this.#records = records;
-  }
-
-  get #fails(): boolean {
-    return this.isBypassed || this.#link.host.context.workflow?.onMismatch === 'fail';
   }
 
   get isEmpty(): boolean {
@@ -109,7 +105,7 @@ export class History {
 
   /** The branch, or the nearest around it, that has skipped a recorded call or has yet to reach one. */
   behind(from: Branch): string | undefined {
-    if (this.isEmpty || (this.#hasReported && !this.#fails)) return undefined;
+    if (this.isEmpty) return undefined;
     for (let branch: Branch | undefined = from; branch !== undefined; branch = branch.parent) {
       const { path = '' } = branch;
       if (this.#unreached.has(path) && !this.#lagging.has(path)) return path;
@@ -119,17 +115,15 @@ export class History {
 
   /**
    * Call it before a new call starts, once the replay has come to rest.
-   * @throws QuorateError `workflow-mismatch` with `onMismatch: 'fail'`
+   * @throws QuorateError `workflow-mismatch`
    */
   check(branch: Branch, label: string): void {
     for (let path = this.behind(branch); path !== undefined; path = this.behind(branch)) {
       const missed = this.#unreached.get(path)!;
-      if (this.mayLagAt(branch, path)) this.#lagging.add(path);
-      else {
-        const [step] = missed.values();
-        const error = this.report(label, labelOf(step!));
-        if (this.#fails) throw error;
-      }
+      const [step] = missed.values();
+      if (!this.mayLagAt(branch, path) && !this.#wasPassed(branch, path))
+        throw this.report(label, labelOf(step!));
+      this.#lagging.add(path);
     }
   }
 
@@ -159,9 +153,25 @@ export class History {
   /** Whether a new call of `branch` may only have overtaken the unreached calls at `path`. */
   mayLagAt(branch: Branch, path: string): boolean {
     const missed = this.#unreached.get(path);
-    // An execution that had the same outcomes made all its calls before it suspended, and not this one.
-    const isProven = branch.root.position <= (this.#loaded.seen ?? -1);
-    return missed !== undefined && !isProven && this.#mayLag(missed);
+    return missed !== undefined && !this.#isProven(branch) && this.#mayLag(missed);
+  }
+
+  /** An execution that had the same outcomes made all its calls before it suspended, and not this one. */
+  #isProven({ root }: Branch): boolean {
+    return root.position <= (this.#loaded.seen ?? -1);
+  }
+
+  /** Whether the run has recorded later calls without the missed ones. Release 0.8 only warned about that. */
+  #wasPassed(branch: Branch, path: string): boolean {
+    if (this.#link.host.details.isChecked || this.isBypassed || this.#isProven(branch))
+      return false;
+    const reached = this.replayed.filter((step) => branchesOf(step).includes(path));
+    const follows = (later: Step, step: Step): boolean =>
+      step.endedMs === undefined ? later.startedMs > step.startedMs : rankOf(later) > rankOf(step);
+    return this.#unreached
+      .get(path)!
+      .values()
+      .every((step) => reached.some((later) => follows(later, step)));
   }
 
   /** Logs and counts a mismatch, once per execution. Returns it as an error. */

@@ -2,10 +2,13 @@
  * Stores the list of each map before its steps run, so that keys can follow the items if a retry changes it.
  * The end of the run would be too late, because a run can fail without a live worker.
  */
+
 import { nextSlice } from '../../ports/sleep.ts';
+import { reportProgress } from '../../primitives/queue/work.ts';
 import { recordMapList } from '../../primitives/workflow/branch-rules.ts';
 import type { Call } from './branch.ts';
 import type { MapSlots } from './map-slots.ts';
+import { flushesOf } from './push-backups.ts';
 import type { StepCommands } from './step-commands.ts';
 import type { HostLink } from './step-host.ts';
 
@@ -48,6 +51,12 @@ export class MapLists {
       await this.#commands.change("record a map's list", () =>
         core.executor.run(recordMapList, args),
       );
+      if (!core.executor.cluster.recoversAutomatically) return;
+      // After a recovery, another list would give these steps' keys to other items.
+      await this.#commands.change("back up a map's list", async () => {
+        await flushesOf(core).paced.upload({});
+        return core.executor.run(reportProgress, { queue, claim });
+      });
     } catch (err) {
       core.logger.warn(
         { queue: name, id, err },

@@ -28,7 +28,7 @@ const firstRenewalMs = 500;
 /** The pauses before each look for a caller of `result()`, whose call can arrive just after the claim. */
 const awaitedChecksMs = [0, 10, 100];
 
-const flushesOf = perStore(({ client }) => ({
+export const flushesOf = perStore(({ client }) => ({
   paced: new Flushes(client, 'paced-upload'),
   prompt: new Flushes(client, 'upload'),
 }));
@@ -45,7 +45,7 @@ export const hasPushes = (changes: Changes | undefined): boolean =>
   Boolean(changes?.pushes?.length);
 
 export function needsBackup(host: Host): boolean {
-  const { context, claim, details, session } = host;
+  const { context, claim, details } = host;
   const { cluster } = context.core.executor;
   if (!cluster.recoversAutomatically) {
     // While a connected store keeps running, a deploy can switch it on.
@@ -55,8 +55,11 @@ export function needsBackup(host: Host): boolean {
   const incarnation = incarnationOf(claim.id, details);
   // Its parent derives the same incarnation again, and was backed up itself.
   if (incarnation === undefined || isDerived(incarnation)) return false;
-  return !isPushedBefore(host, backedUpUntilMs.get(session)) && backups.get(host) !== 'done';
+  return !isBackedUp(host);
 }
+
+export const isBackedUp = (host: Host): boolean =>
+  isPushedBefore(host, backedUpUntilMs.get(host.session)) || backups.get(host) === 'done';
 
 /** One try to get the item's push into the bucket. It keeps the claim, because an outage is not the item's fault. */
 export async function backUpPush(host: Host): Promise<void> {

@@ -87,7 +87,9 @@ function planChild(
     throw wrongValue('queue', queue, 'the result of store.queue() or store.workflow()');
   const { ifExists } = options ?? {};
   if (ifExists) throw wrongValue('ifExists', ifExists, 'left out: invoke() waits for a known id');
-  return { start: (call) => calls.invoke(call, () => queue.prepare(value, options), value) };
+  // The store itself rejects a run that invokes its own id.
+  const prepare = () => queue.prepare(value, { ...options, ifExists: 'ignore' });
+  return { start: (call) => calls.invoke(call, prepare, value) };
 }
 
 /** The answer is decided at once, and returns in a turn of its own, when the store has it. */

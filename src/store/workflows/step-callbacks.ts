@@ -13,6 +13,7 @@ import { noteStopSeen } from '../runtime/interruptions.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
 import type { CallContext } from './call-context.ts';
+import { mistakeError } from './mistakes.ts';
 import { warnAbout } from './misuse.ts';
 import { postponeMsOf } from './pause-times.ts';
 import { type HostLink, runIdOf } from './step-host.ts';
@@ -47,12 +48,17 @@ interface Running {
   renew?: () => void;
 }
 
+interface CallbackEvents {
+  onStart(): void;
+  onMistake(error: QuorateError): void;
+}
+
 const resolved = Promise.resolve();
 
 export class StepCallbacks {
   readonly #link: HostLink;
   readonly #records: StepRecords;
-  readonly #onStart: () => void;
+  readonly #events: CallbackEvents;
   /** The `number` of the latest callback, and of the latest whose caller has yielded, so that a limiter can be running its task. */
   #started = 0;
   #yielded = 0;
@@ -64,10 +70,10 @@ export class StepCallbacks {
   /** Includes the signals of ended steps, which may have opened something that outlives them. */
   readonly #signals: LazySignal[] = [];
 
-  constructor(link: HostLink, records: StepRecords, onStart: () => void) {
+  constructor(link: HostLink, records: StepRecords, events: CallbackEvents) {
     this.#records = records;
     this.#link = link;
-    this.#onStart = onStart;
+    this.#events = events;
   }
 
   get isBusy(): boolean {
@@ -76,6 +82,12 @@ export class StepCallbacks {
 
   isRunning(call: Call): boolean {
     return this.#running.has(call);
+  }
+
+  /** Whether a caller's context is that of a running step which is still needed. One that has ended may have lent it. */
+  isInside(step: CallContext['step']): boolean {
+    const attempt = step && this.#running.get(step.call)?.attempt;
+    return attempt !== undefined && attempt === step && !attempt.wasAborted;
   }
 
   /** Called when the run's signal has fired. */
@@ -161,7 +173,15 @@ export class StepCallbacks {
         cancelTimeout?.();
         endIo?.();
         if (attempt.cutOff === undefined)
-          buffer.onWrite = shortLived(() => warnAbout(host.context, 'lateStepWrites'));
+          buffer.onWrite = shortLived(() =>
+            this.#events.onMistake(
+              mistakeError(
+                host.context,
+                'lateStepWrites',
+                `used the writes of step "${call.ref.name}"`,
+              ),
+            ),
+          );
         if (this.#running.get(call) === running) this.#running.delete(call);
         this.#postponing.delete(running);
         if (this.#stray && running.number <= this.#stray.number)
@@ -200,7 +220,7 @@ export class StepCallbacks {
           );
         host.keepClaim();
       }
-      this.#onStart();
+      this.#events.onStart();
       try {
         const postpone = (delayMs: number): void => {
           attempt.postponeMs = postponeMsOf(delayMs);

@@ -22,7 +22,6 @@ import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
 import type { MapLists } from './map-lists.ts';
-import { warnAboutOwnPush } from './misuse.ts';
 import { hasPushes } from './push-backups.ts';
 import { recordFailure } from './recorded-failure.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
@@ -242,7 +241,7 @@ export class StepCalls {
 
   async #execute(attempt: Attempt, work: StepWork): Promise<Step | undefined> {
     const { host } = this.#link;
-    const { context, claim, id } = host;
+    const { context, id } = host;
     const { core, name } = context;
     const { call, buffer } = attempt;
     // A generation is part of the step's key.
@@ -278,7 +277,6 @@ export class StepCalls {
     }
     const result = value === undefined ? undefined : resultText(call.ref, value);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
-    if (writes !== undefined) warnAboutOwnPush(context, claim, writes);
     const durationMs = elapsedMs();
     const isPlain = (writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
     let step: Step | undefined;

@@ -75,6 +75,5 @@ export function originOf(
     timeMs: dueMsOf(incarnation),
     path: ['item', context.queue, incarnation, cuts, place],
     pushIds: context.pushIds,
-    pusher: { kind: 'queue', name: context.name, logger: context.core.logger },
   };
 }

@@ -3,14 +3,14 @@
 import { checkNumber, wireCount, wireDuration } from '../../base/check-number.ts';
 import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import { checkRetryMs, crashesOf, ifGiven, optionOf } from '../items/options.ts';
+import { crashesOf, ifGiven, optionOf } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
 /** Options of `run.step()` in a workflow. */
 export interface StepOptions {
   /** How often the step is started before it fails. Default: the workflow's `attempts`. */
   readonly attempts?: number;
-  /** The backoff before the first retry. It doubles each time, up to an hour. Default: the workflow's `retryMs`. */
+  /** The backoff before the first retry. It doubles each time, up to an hour or itself. Default: the workflow's `retryMs`. */
   readonly retryMs?: number;
   /** How many crashes or lost sessions are forgiven before they use attempts. Default: the workflow's `crashes`. */
   readonly crashes?: number;
@@ -48,7 +48,7 @@ export function stepPolicyOf(
     timeoutMs = workflow!.stepTimeoutMs,
   } = options;
   checkNumber('attempts', attempts, { min: 1 });
-  checkRetryMs(retryMs);
+  checkNumber('retryMs', retryMs);
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
   const crashes = ifGiven('crashes', options.crashes, crashesOf) ?? defaults.crashes;
   const forgivesCrashes =

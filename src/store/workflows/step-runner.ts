@@ -21,6 +21,7 @@ import type { Rest } from './call-moves.ts';
 import { isFatal } from './fatal-errors.ts';
 import { History } from './history.ts';
 import { MapLists } from './map-lists.ts';
+import { CallChecks } from './mistakes.ts';
 import { warnAbout } from './misuse.ts';
 import { TrackedRules } from './native-promises/tracked-rules.ts';
 import { OpenCalls } from './open-calls.ts';
@@ -74,6 +75,7 @@ export class StepRunner {
   readonly mapLists: MapLists;
   /** The `order` of each failure that halted the run. */
   readonly fatalOrders: number[] = [];
+  readonly #checks: CallChecks;
   readonly #scopesBefore: number;
   readonly #outcomes: OutcomeQueue<Call>;
   /** The values that steps have thrown, each with its call. */
@@ -89,10 +91,15 @@ export class StepRunner {
     const link = { host };
     this.link = link;
     this.open = new OpenCalls(host.context.core.clock);
+    this.#checks = new CallChecks(link);
     this.#scopesBefore = host.scopesBefore;
     this.commands = new StepCommands(link);
     this.records = new StepRecords(link, this.commands, (step, isNew) => this.#onRead(step, isNew));
-    this.callbacks = new StepCallbacks(link, this.records, () => this.#listen());
+    this.callbacks = new StepCallbacks(link, this.records, {
+      onStart: () => this.#listen(),
+      onMistake: (error) =>
+        this.state.isRunning ? this.reject(error, []) : warnAbout(host.context, 'lateStepWrites'),
+    });
     this.mapLists = new MapLists(link, this.commands);
     this.calls = new StepCalls(this);
     this.history = new History(link, this.records);
@@ -190,7 +197,8 @@ export class StepRunner {
       if (branch.lostAt === undefined) this.reject(error);
       return new Promise(() => {});
     }
-    if (step !== undefined) warnAbout(context, 'nestedCall');
+    if (branch.lostAt === undefined && this.#failsFor(ref, step, locks))
+      return new Promise(() => {});
     if (this.#thrown.size > 0 && context.workflow === undefined && state.isRunning)
       warnAbout(context, 'caughtOnQueue');
     state.continued();
@@ -341,8 +349,6 @@ export class StepRunner {
       if (isPatch) this.#stopOutcomes();
       return this.#park(call);
     }
-    if (record?.retryAtMs !== undefined && call.locks.length > 0)
-      warnAbout(this.link.host.context, 'lockAroundRetry');
     this.#park(call, record?.endedMs === undefined ? record : undefined);
   }
 
@@ -422,6 +428,20 @@ export class StepRunner {
     this.#outcomes.stop();
     for (const call of this.open.all()) if (call.state === 'queued') this.#park(call);
     this.state.check();
+  }
+
+  /** Fails the run if the call is a mistake. */
+  #failsFor(ref: StepRef, step: CallContext['step'], locks: Call['locks']): boolean {
+    const outer = this.callbacks.isInside(step) ? step!.call : undefined;
+    const error = this.#checks.check(ref, {
+      isNested: outer !== undefined,
+      isInLock: locks.length > 0,
+    });
+    if (error === undefined) return false;
+    this.reject(error, locks);
+    // It may await the call, which never returns.
+    if (outer !== undefined) this.callbacks.dismiss(error.message, [outer]);
+    return true;
   }
 
   #checkRoom(ref: StepRef): void {

@@ -284,20 +284,24 @@ describe('a key that running work uses', () => {
   });
 });
 
-it('warns about a command without a key that a workflow calls outside a step', async () => {
+it('a command without a key fails a workflow only if a resume could repeat it', async () => {
   const t = await bankRig();
-  void t.queue.work(() => t.a.commands.clear());
-  void t.store.workflow('w').work(async (_, run) => {
+  const flow = t.store.workflow<string>('w');
+  void t.queue.work((_, run) => t.a.commands.clear().then(() => run.sleep('pause', 10)));
+  void flow.work(async (when, run) => {
     await t.store.machine('another', bank);
     await run.step('s', () => t.a.commands.forget(1));
     await t.store.once('o', () => t.a.commands.fill([0, 1]));
     await t.a.commands.note([1, 1], { idempotencyKey: run.id });
+    if (when === 'last') await run.sleep('pause', 10);
     await t.a.commands.add();
+    if (when === 'early') await run.sleep('pause', 10);
   });
-  await t.within(1_000, Promise.all([t.queue.push(1), t.store.workflow('w').push(1)]));
-  expect(t.cluster.lines.filter(({ text }) => text.includes('outside a step'))).toMatchObject([
-    { text: expect.stringContaining('the command add outside a step') },
-  ]);
+  await t.within(1_000, t.queue.result(await t.queue.push(1)));
+  await t.within(1_000, flow.result(await flow.push('last')));
+  const early = flow.result(await flow.push('early'));
+  await rejects(t.within(60_000, early), 'item-failed', 'the command add outside a step');
+  expect(await t.a.queries.count()).toBe(2);
 });
 
 it('rejects an invalid idempotencyTtlMs, and one without a key', async () => {

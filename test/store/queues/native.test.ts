@@ -78,8 +78,8 @@ it("a queue's rateLimit limits how many items start within a sliding window", as
   expect(t.seen).toEqual([0, 10, 600, 1_010, 1_010, 1_600, 2_010]);
 });
 
-it('`jitter` gives failed items different retry delays, none longer than the maximum of an hour', async () => {
-  const t = rig('native', { retryMs: 9_000_000, jitter: 0.25 });
+it('`jitter` gives failed items different retry delays, none longer than its backoff', async () => {
+  const t = rig('native', { retryMs: 3_600_000, jitter: 0.25 });
   await t.queue.pushMany(items(20));
   void t.queue.work(fail, { concurrency: 20 });
   await t.pass(0);

@@ -1,7 +1,6 @@
-/** A handler's push of its own id does nothing unless it replaces the item, so it warns. */
+/** A handler's push of its own id does nothing unless it replaces the item, so it throws. */
 import { expect, it } from 'vitest';
 import type { ItemRun, Queue } from '../../../src/store.ts';
-import { captureWarnings } from '../../member/warnings.ts';
 import { rig } from '../support/rig.ts';
 
 type Handler = (run: ItemRun, own: Queue<unknown>, other: Queue<unknown>) => unknown;
@@ -29,20 +28,22 @@ it.each<[string, number, Handler]>([
   ['its id directly to another queue', 0, ({ id }, _, other) => other.push(0, { id, ...later })],
   ['another id', 0, ({ writes }, own) => writes.push(own, 0, { id: 'c', ...later })],
   ['its id to another queue', 0, ({ id, writes }, _, other) => writes.push(other, 0, { id })],
-])('two handlers that push %s cause %i warnings', async (_, count, handler) => {
-  captureWarnings();
+])('a handler that pushes %s gets %i errors', async (_, count, handler) => {
   const t = rig();
   const [own, other] = [t.store.queue<unknown>('q'), t.store.queue<unknown>('other')];
-  for (const id of ['a', 'b']) await own.push(0, { id });
-  void own.work((_, run) => handler(run, own, other));
+  await own.push(0, { id: 'a' });
+  const handle = async (run: ItemRun) => handler(run, own, other);
+  void own.work((_, run) => handle(run).catch(({ code, message }) => t.seen.push([code, message])));
   await t.pass(100);
-  expect(t.cluster.lines.map(({ text }) => text)).toEqual(
-    Array(count).fill(expect.stringMatching(/queue "q".*its own id.*ifExists: 'replace'/)),
+  expect(t.seen).toEqual(
+    Array(count).fill([
+      'item-exists',
+      expect.stringMatching(/queue "q".*its own id.*ifExists: 'replace'/),
+    ]),
   );
 });
 
-it('a producer that repeats the push of a running item causes no warning', async () => {
-  captureWarnings();
+it('a producer that repeats the push of a running item gets no error', async () => {
   const t = rig();
   const queue = t.store.queue<unknown>('q');
   await queue.push(0, { id: 'a' });

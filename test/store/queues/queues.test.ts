@@ -2,8 +2,7 @@
  * Queues, with native commands and with etcd's API only: options, order, failed items and workers
  * under faults.
  */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { forgetWarnings } from '../../../src/base/warnings.ts';
+import { describe, expect, it, vi } from 'vitest';
 import { type Fence, PermanentError, text } from '../../../src/store.ts';
 import { fail, forever, items, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';
@@ -190,21 +189,4 @@ describe.each(modes)('in %s mode', (mode) => {
     await t.pass(0);
     expect(t.seen).toEqual([0, -1_000, -60_000]);
   });
-});
-
-it.each([
-  [3_600_000, {}, 0],
-  [3_600_001, {}, 1],
-  [0, { retryMs: 86_400_000 }, 1],
-])('warns of a retryMs over an hour: %i, and %j for a step', async (retryMs, ofStep, warnings) => {
-  forgetWarnings();
-  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warned.mockRestore());
-  const t = rig();
-  const workflow = t.store.workflow('w', text, { retryMs });
-  void workflow.work((_, run) => run.step('s', () => 1, ofStep));
-  expect(await t.within(100, workflow.result(await workflow.push('')))).toBe(1);
-  expect(warned.mock.calls.map(([message]) => message)).toEqual(
-    Array(warnings).fill(expect.stringContaining('`retryMs` is cut')),
-  );
 });

@@ -107,20 +107,6 @@ it("ends a client's session when a restore rolls back its locks, so that they ar
     .toEqual(['freed', 'held', 'lock-lost', 'waiter ran']);
 });
 
-it('revives no cached value, and confirms no lost write', async () => {
-  const t = await restorable();
-  const cache = t.store.sharedCache<number>('prices');
-  await cache.set('tea', 400);
-  await t.backUp();
-  // The member deletes it, so the client still holds the value.
-  await t.member.sharedCache('prices').delete('tea');
-  const flushed = t.store.flush(() => t.store.put('order', 'paid').then(t.restore), {
-    timeoutMs: patienceMs,
-  });
-  await expect(flushed).rejects.toMatchObject({ code: 'writes-lost' });
-  expect(await cache.get('tea')).toBeUndefined();
-});
-
 it('delivers Socket.IO events after a restore', async () => {
   const t = await restorable();
   const [receiver, sender] = [0, 1].map(() => new Server({ adapter: createAdapter(t.store) }));

@@ -56,7 +56,6 @@ class EffectTrial {
   readonly #tries = new Map<string, number>();
   readonly #replicas: Replica[] = [];
   readonly #usesVersion: boolean;
-  readonly #onMismatch: 'warn' | 'fail';
   readonly #breakage: 'uncaught' | 'rethrown' | 'status';
   readonly #business: BusinessTrial | undefined;
   #client = this.#cluster.open();
@@ -66,7 +65,8 @@ class EffectTrial {
   constructor(seed: number, hasBusiness: boolean) {
     this.#random = new SeededRandom(seed);
     this.#usesVersion = this.#below(3) === 0;
-    this.#onMismatch = this.#below(2) ? 'warn' : 'fail';
+    // Keeps the later draws of the seeds that tests name.
+    this.#below(2);
     this.#breakage = (['uncaught', 'rethrown', 'status'] as const)[this.#below(3)]!;
     if (!hasBusiness) return;
     // Its own numbers, so that a seed's program and deploys do not depend on it.
@@ -139,7 +139,6 @@ class EffectTrial {
     const flow = store.workflow('flow', json<Task>(), {
       attempts: 50,
       retryMs: 20,
-      onMismatch: this.#onMismatch,
       version,
     });
     const replica = { store, flow, isNew, isDead: false };

@@ -29,7 +29,7 @@ interface Instance {
   isDead: boolean;
 }
 
-const options = { attempts: 50, retryMs: 20, onMismatch: 'fail' } as const;
+const options = { attempts: 50, retryMs: 20 } as const;
 const isUnder = (path: string, prefix: string): boolean => path.startsWith(`${prefix}/`);
 
 /** Returns the violations. */

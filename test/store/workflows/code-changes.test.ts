@@ -1,6 +1,8 @@
 /** Deploys while runs are in flight: `patched()`, mismatches and `continueAsNew()`. */
+
 import { describe, expect, it } from 'vitest';
 import type { WorkflowOptions, WorkflowRun } from '../../../src/store.ts';
+import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import { fail, forever, numbers, rejects, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
@@ -122,20 +124,11 @@ describe('a call that a deploy has inserted', () => {
     await run.sleep('review', 20_000);
   };
 
-  it('runs, and is logged and counted', async () => {
-    const t = await deployed(order);
-    await t.result();
-    expect([t.seen, t.logged()]).toEqual([
-      ['check'],
-      [{ queue: 'w', id: 'a', call: 'check', recorded: 'm/0/0/ship' }],
-    ]);
-    expect(await t.other.metrics()).toContain('workflow_mismatches_total{queue="w"} 1');
-  });
-
-  it("fails the item with onMismatch: 'fail', and retry() continues it after a rollback", async () => {
+  it('fails the item, is counted, and retry() continues it after a rollback', async () => {
     const t = await deployed(order, { onMismatch: 'fail' });
     await rejects(t.result(), 'item-failed', '"check"', 'ship');
     expect(await t.flow.get('a')).toMatchObject({ attempts: 1 });
+    expect(await t.other.metrics()).toContain('workflow_mismatches_total{queue="w"} 1');
     t.version.isNew = false;
     await t.flow.retry('a');
     await t.result();
@@ -148,7 +141,7 @@ describe('a call that a deploy has inserted', () => {
       (run, t) => Promise.all(['a', 'b'].map((name) => run.step(name, () => t.seen.push(name)))),
     ],
     ['continueAsNew()', (run) => run.continueAsNew(0)],
-  ])("runs nothing with onMismatch: 'fail' if it is %s", async (_, inserted) => {
+  ])('runs nothing if it is %s', async (_, inserted) => {
     const t = await deployed(
       async (run, isNew, t) => {
         if (isNew) await inserted(run, t);
@@ -217,8 +210,7 @@ it('a new call after a step that a deploy has removed is a mismatch', async () =
     await run.sleep('s', 20_000);
     await run.step('last', () => {});
   });
-  await t.result();
-  expect(t.logged()).toEqual([{ queue: 'w', id: 'a', call: 'last', recorded: 'dropped' }]);
+  await rejects(t.result(), 'item-failed', '"last"', '"dropped"');
 });
 
 describe('a lane of a Promise.all that a replay reaches ten seconds late causes no mismatch', () => {
@@ -263,6 +255,7 @@ describe('a lane of a Promise.all that a replay reaches ten seconds late causes 
         ]),
     ],
   ])('%s', async (_, stop, code) => {
+    allowMisplacedCalls();
     const t = await deployed(code, { onMismatch: 'fail' }, stop);
     await t.result();
     expect(await t.other.metrics()).not.toMatch(/workflow_mismatches_total\{/);

@@ -1,6 +1,8 @@
 /** An order must never be both refunded and shipped, whatever its handler leaves behind. */
+
 import { describe, expect, it } from 'vitest';
 import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
+import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import { fail } from '../support/rig.ts';
 import { running, type workflowRig } from '../support/workflow-rig.ts';
 
@@ -114,6 +116,7 @@ describe('the item fails without running a catch block', () => {
     ['attempts', (run) => run.step('ship', () => {}, { attempts: -1 })],
     ['distinct names', (run) => Promise.all([1, 2].map((n) => run.step('ship', () => n)))],
   ])('for an error that mentions "%s", and releases its lock', async (text, attempt) => {
+    allowMisplacedCalls();
     const t = await compensating((run, { store }) => store.lock('l', () => attempt(run)));
     expect(await t.item()).toMatchObject({ state: 'failed', error: expect.stringContaining(text) });
     expect(t.seen).toEqual([]);

@@ -111,19 +111,3 @@ it.each([
     expect(t.cluster.lines.filter(({ text }) => text.includes('pushIds'))).toEqual([]);
   }
 });
-
-it('without pushIds, a handler that pushes several items without ids warns once', async () => {
-  const t = rig();
-  const pusher = t.store.queue<number>('unset pushIds');
-  void pusher.work((count, { writes }) => {
-    for (const at of numbers(count)) writes.push(t.queue, at);
-    writes.push(t.queue, 0, { id: 'chosen' });
-  });
-  const warnings = [];
-  for (const count of [1, 2, 3]) {
-    await pusher.push(count);
-    await t.pass(10);
-    warnings.push(t.cluster.lines.filter(({ text }) => text.includes('pushIds')).length);
-  }
-  expect(warnings).toEqual([0, 1, 1]);
-});

@@ -8,6 +8,7 @@ import { PatchCheck } from '../../../src/store/workflows/patch-check.ts';
 import { StepCommands } from '../../../src/store/workflows/step-commands.ts';
 import { sized } from '../../soak/sized.ts';
 import { runEffectTrial } from '../support/effect-trial.ts';
+import { allowMismatches } from '../support/lenient-runs.ts';
 
 it(
   'every effect happens under one key, or is reported, and nothing is lost, through deploys, rollbacks, retries and recoveries',
@@ -31,7 +32,11 @@ it.each([
   [
     'old code ignores patches',
     'in both versions',
-    () => vi.spyOn(PatchCheck.prototype, 'add').mockReturnValue(),
+    () => {
+      // The run would fail before it repeats anything.
+      allowMismatches();
+      return vi.spyOn(PatchCheck.prototype, 'add').mockReturnValue();
+    },
   ],
   [
     'pushes get random ids',

@@ -46,23 +46,15 @@ it('postpone() in a step that has timed out does not postpone the item', async (
   await t.within(60, t.flow.result('a'));
 });
 
-it.each<[string, (run: WorkflowRun, t: Rig) => unknown]>([
-  [
-    'inside a step, which a replay skips',
-    (run) => run.step('outer', () => run.step('inner', () => {})),
-  ],
-  ['run.writes inside a step', (run) => run.step('s', () => run.writes.put('k', ''))],
-  [
-    'after the step has ended',
-    (run, t) => run.step('s', ({ writes }) => void t.sleep(5).then(() => writes.put('k', ''))),
-  ],
-  ['await every call', (run, t) => void run.step('s', () => t.sleep(5))],
-  ['await every call', (run) => void run.map('m', [1], () => run.sleep('s', 5))],
-])('a worker warns about misuse: %s', async (text, handler) => {
+it("a worker warns about a step's writes that come after its run has completed", async () => {
   forgetWarnings();
-  const t = await running(handler);
+  const t = await running((run, t) =>
+    run.step('s', ({ writes }) => void t.sleep(5).then(() => writes.put('k', ''))),
+  );
   await t.within(10, t.flow.result('a'));
-  expect(t.cluster.lines.map((line) => line.text)).toEqual([expect.stringContaining(text)]);
+  expect(t.cluster.lines).toMatchObject([
+    { text: expect.stringContaining('after the step has ended') },
+  ]);
 });
 
 it('a worker warns about a call that is made after the handler has returned', async () => {

@@ -1,6 +1,8 @@
 /** `run.map()`: order, concurrency, retries, and its cost. */
+
 import { expect, it } from 'vitest';
 import type { WorkflowRun } from '../../../src/store.ts';
+import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import { fail, numbers, rejects } from '../support/rig.ts';
 import { running } from '../support/workflow-rig.ts';
 
@@ -118,6 +120,7 @@ it('a wide map sends its commands in short batches', async () => {
 });
 
 it('a branch that gets its lock after the run was suspended releases it', async () => {
+  allowMisplacedCalls();
   const t = await running((run, t) =>
     run.map('m', numbers(3), async (at) => {
       await t.store.lock('l', () => run.step('s', () => t.sleep(10).then(() => t.seen.push(at))));

@@ -106,11 +106,6 @@ it('an item with a runAt in the far future does not run now', async () => {
   expect((await t.item()).state).toBe('delayed');
 });
 
-it('a step that backs off inside a lock gets a warning', async () => {
-  const t = await running((run, { store }) => store.lock('l', () => run.step('s', fail)));
-  expect(t.cluster.lines.map(({ text }) => text).join()).toContain('take it inside one step');
-});
-
 it('a drain does not start a deadline without the step that races it', async () => {
   const handler = async (run: WorkflowRun, { sleep }: ReturnType<typeof workflowRig>) => {
     await run.step('first', () => sleep(600));

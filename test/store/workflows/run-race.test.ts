@@ -1,7 +1,9 @@
 /** `run.race()`: what happens to its losers, and what it reports about them. */
+
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
+import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import { fail, forever, rejects, whenAborted } from '../support/rig.ts';
 import { running, type workflowRig } from '../support/workflow-rig.ts';
 
@@ -112,6 +114,7 @@ describe('a loser', () => {
   });
 
   it('releases the lock that it took, but not one around the race', async () => {
+    allowMisplacedCalls();
     const t = await running((run, t) =>
       t.store.lock('outer', async () => {
         await run.race('r', {

@@ -1,13 +1,18 @@
 /** An event of send-or-start is neither lost nor handled twice if a replay does not reach its wait. */
+
 import { describe, expect, it } from 'vitest';
 import { eventsMax } from '../../../src/primitives/workflow/journal.ts';
 import { json, type WorkflowRun } from '../../../src/store.ts';
+import { allowMismatches, allowMisplacedCalls } from '../support/lenient-runs.ts';
 import { fail, failing, numbers, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 type Code = (run: WorkflowRun) => Promise<unknown>;
 
 function setUp() {
+  // Runs that release 0.8 has begun can have skipped a wait in these ways.
+  allowMisplacedCalls();
+  allowMismatches();
   const t = rig();
   const flow = t.store.workflow('w', json(), { keepCompleted: { count: 0 } });
   const booked: unknown[] = [];

@@ -1,7 +1,9 @@
 /** Durable steps: replay, races, suspension, interruption and limits. */
+
 import { expect, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { type ItemRun, json, memoryStore, type QueueOptions } from '../../../src/store.ts';
+import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import {
   failing,
   forever,
@@ -214,7 +216,7 @@ it("a lock held around queue.work() stays held when one of that worker's items i
 });
 
 it('an item times out, and its worker goes on to the next item, when the handler calls waitFor() inside a step', async () => {
-  forgetWarnings();
+  allowMisplacedCalls();
   const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
     attempts: 1,
     visibilityMs: 100,
@@ -223,8 +225,7 @@ it('an item times out, and its worker goes on to the next item, when the handler
   await t.pass(30_099);
   expect(await t.queue.counts()).toMatchObject({ failed: 1, waiting: 1 });
   await t.within(1, t.queue.result(next));
-  expect(t.cluster.lines[0]!.text).toContain('inside a step');
-  expect(t.logged().slice(1)).toMatchObject([
+  expect(t.logged()).toMatchObject([
     { err: { code: 'timeout' } },
     { abandonAfterMs: 60_000 },
     { queue: 'q', id: 'a' },

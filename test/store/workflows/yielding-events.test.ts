@@ -82,8 +82,7 @@ describe("the transaction's events yield", () => {
       if (level === 'grandparent') return run.invoke('down', parents, 'parent');
       const child = run.invoke('down', t.flow, null, { id: 'a' });
       if (fate === 'cancelled') return child;
-      child.catch(() => {});
-      return run.sleep('patience', 1_500);
+      return Promise.race([child, run.sleep('patience', 1_500)]);
     });
     await parents.push(top, { id: 'top' });
     await t.pass(1_000);

@@ -115,10 +115,16 @@ export class TrackedRules implements PromiseRules {
     });
   }
 
-  get hasUnfinishedWork(): boolean {
-    return this.#open.all().some((call) => {
-      const isWork = call.ref.kind === 'step' || call.ref.kind === 'race';
-      return isWork && call.branch.lostAt === undefined && !this.isOutrun(call);
+  unfinishedWork(): Call | undefined {
+    return this.#open.all().find((call) => {
+      const { kind } = call.ref;
+      const { awaitedAt, tracker } = this.#contenderOf(call);
+      // The code after an awaited sleep is lost too. A wait may listen in the background while the handler goes on.
+      const isAwaited = kind === 'sleep' ? awaitedAt !== undefined : awaitedAt === tracker.returned;
+      const isWork = kind === 'step' || kind === 'race' || isAwaited;
+      return (
+        isWork && call.branch.lostAt === undefined && !call.isSuperseded && !this.isOutrun(call)
+      );
     });
   }
 

@@ -59,7 +59,7 @@ void orders.work(
   async (order, run) => {
     await step(run, order, 'charge');
     if (run.id.endsWith('0')) await run.waitFor('approval');
-    if (screens) await step(run, order, 'screen');
+    if (screens && (await run.patched('screen'))) await step(run, order, 'screen');
     try {
       await step(run, order, 'reserve', unreliable);
       await run.invoke('ship', shipments, order);

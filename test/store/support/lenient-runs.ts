@@ -1,0 +1,18 @@
+/** Records the histories that release 0.8 allowed, which must still replay and finish. */
+import { onTestFinished, vi } from 'vitest';
+import { History } from '../../../src/store/workflows/history.ts';
+import { CallChecks } from '../../../src/store/workflows/mistakes.ts';
+
+/** Allows nested calls, and calls inside a lock, for the rest of the test. Returns a function that ends that. */
+export function allowMisplacedCalls(): () => void {
+  const spy = vi.spyOn(CallChecks.prototype, 'check').mockReturnValue(undefined);
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
+}
+
+/** Lets changed code go on, for the rest of the test. Returns a function that ends that. */
+export function allowMismatches(): () => void {
+  const spy = vi.spyOn(History.prototype, 'check').mockReturnValue();
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
+}
