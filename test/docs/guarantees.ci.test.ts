@@ -7,16 +7,19 @@ import { json, memoryStore, openStore } from '../../src/store.ts';
 import { fail, items, rejects, rig } from '../store/support/rig.ts';
 import { all } from '../store/support/virtual-cluster.ts';
 
-it('records the result of a handler that returns during a shutdown', async () => {
+it('runs a handler again that sees a shutdown and returns', async () => {
   const { store, other, queue, remote, pass, within } = rig();
   const stopEarly = ({ signal }: { signal: AbortSignal }) =>
     new Promise((resolve) => signal.addEventListener('abort', () => resolve('early')));
   const id = await queue.push(1);
-  const running = [queue.work((_, run) => stopEarly(run)), store.once('import', stopEarly)];
+  const running = [
+    queue.work((_, run) => stopEarly(run)),
+    rejects(store.once('import', stopEarly), 'closing'),
+  ];
   await pass(100);
   await within(1_000, Promise.all([store.close(), ...running]));
-  expect(await remote.result(id)).toBe('early');
-  expect(await other.once('import', () => 'again')).toBe('early');
+  expect(await remote.get(id)).toMatchObject({ state: 'waiting', attempts: 0 });
+  expect(await other.once('import', () => 'again')).toBe('again');
 });
 
 it('without a quorum, calls time out after 10 s but setting().value stays readable', async () => {

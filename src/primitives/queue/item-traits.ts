@@ -48,15 +48,3 @@ export function traitsOf(item: Readonly<Traits>): Traits | undefined {
   }
   return traits;
 }
-
-/** Call it when a worker starts an item. What neither that worker nor the push has set comes from the producer. */
-export function applyProducerOptions(
-  item: Traits & { attemptsMax?: number | undefined },
-  { unset = 0 }: { readonly unset?: number | undefined },
-): void {
-  if (item.retryDefaults === undefined) return;
-  const { attempts, retryMs, backoff } = item.retryDefaults;
-  if (attempts !== undefined && unset & unsetBits.attempts) item.attemptsMax ??= attempts;
-  if (retryMs !== undefined && unset & unsetBits.retryMs) item.retryMs ??= retryMs;
-  if (backoff !== undefined && unset & unsetBits.backoff) item.backoff ??= backoff;
-}

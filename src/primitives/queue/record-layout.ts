@@ -17,8 +17,7 @@ import { finishItem } from './finishing.ts';
 import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
-import { applyProducerOptions } from './item-traits.ts';
-import { freeId, keptStates } from './kept-ids.ts';
+import { freeId } from './kept-ids.ts';
 import {
   type ClaimRef,
   type ClaimRequest,
@@ -34,7 +33,6 @@ import {
   emptyQueue,
   entryOf,
   type FinishedState,
-  finishedStates,
   idOfEntry,
   isFinished,
   type NewItem,
@@ -51,7 +49,7 @@ import {
   workerOf,
 } from './queue-state.ts';
 import { armQueue, setTimer } from './queue-timers.ts';
-import { applyRetention, expireIds } from './retention.ts';
+import { maintainRetention } from './retention.ts';
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
@@ -59,6 +57,7 @@ import { beginStopping } from './stopping.ts';
 import { delayOf, takeSuccessor } from './successors.ts';
 import { saveOutcome } from './tickets.ts';
 import { lanesChannel } from './version-lanes.ts';
+import { noteWorker } from './worker-policy.ts';
 
 /** The names of all queues. */
 export const queueNames = (view: NativeView): SortedSet => new SortedSet(view.records, '#queues');
@@ -269,9 +268,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
     const token = nextToken(this.view);
     item.by = storedInstance(by);
-    applyProducerOptions(item, policy);
-    if (policy.unset === undefined) item.isChecked &&= undefined;
-    else if (policy.isWorkflow && item.startedMs === undefined) item.isChecked = true;
+    noteWorker(item, policy);
     this.assign(item, { lease, token, policy });
     const queue = this.#edit();
     countStart(queue, this.view.nowMs);
@@ -449,8 +446,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   #maintain(queue: QueueState): void {
-    for (const state of finishedStates) applyRetention(this, queue, state);
-    for (const state of keptStates) expireIds(this, queue, state);
+    maintainRetention(this, queue);
     this.#wakeAfterThrottle(queue);
     this.#notifyReady(queue);
   }

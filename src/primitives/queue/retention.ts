@@ -6,12 +6,13 @@ import { keptEventsOf } from '../workflow/inbox.ts';
 import type { Items } from '../workflow/journal.ts';
 import { dropYielding } from '../workflow/yielding-events.ts';
 import { isGeneratedId } from './incarnation.ts';
-import { freeIdsUntil, type KeptState, keepId } from './kept-ids.ts';
+import { freeIdsUntil, type KeptState, keepId, keptStates } from './kept-ids.ts';
 import { hasFailedByWaiting, needsOtherCode } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import {
   defaultRetention,
   type FinishedState,
+  finishedStates,
   hasHadKeptEvents,
   hasOwnRetention,
   isFinished,
@@ -71,6 +72,11 @@ export function retain(
     keepUnclaimed(view, name, item);
 }
 
+export function maintainRetention(items: Finished, queue: QueueState): void {
+  for (const state of finishedStates) applyRetention(items, queue, state);
+  for (const state of keptStates) expireIds(items, queue, state);
+}
+
 /** Removes finished items beyond the retention. By default, failed items are kept forever. */
 export function applyRetention(items: Finished, queue: QueueState, state: FinishedState): void {
   const { keepFailed, keepCompleted = defaultRetention } = queue.settings;
@@ -123,7 +129,7 @@ function isChosen({ name }: Items, { id, incarnation, isOrphan }: RecordItem): b
 }
 
 /** Frees the kept ids that have reached their age, or all of them once the program has lowered a limit. */
-export function expireIds(items: Finished, queue: QueueState, state: KeptState): void {
+function expireIds(items: Finished, queue: QueueState, state: KeptState): void {
   const { keepCompleted: keep = defaultRetention, limitsIds } = queue.settings;
   const { nowMs } = items.view;
   const isLimited =

@@ -9,6 +9,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { StepRef } from '../../primitives/workflow/step-record.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import type { Call } from './branch.ts';
+import type { CallContext } from './call-context.ts';
 import type { HostLink } from './step-host.ts';
 
 const advice = {
@@ -48,16 +50,37 @@ export interface Place {
   readonly isInLock: boolean;
 }
 
-export class CallChecks {
-  readonly #link: HostLink;
+interface Run {
+  readonly link: HostLink;
+  readonly callbacks: {
+    isInside(step: CallContext['step']): boolean;
+    dismiss(why: string, calls: Iterable<Call>): void;
+  };
+  reject(error: unknown, locks: Call['locks']): void;
+}
 
-  constructor(link: HostLink) {
-    this.#link = link;
+export class CallChecks {
+  readonly #run: Run;
+
+  constructor(run: Run) {
+    this.#run = run;
+  }
+
+  /** Fails the run if a durable call is a mistake, and returns whether it did. */
+  failsRun(ref: StepRef, step: CallContext['step'], locks: Call['locks']): boolean {
+    const { callbacks } = this.#run;
+    const isNested = callbacks.isInside(step);
+    const error = this.check(ref, { isNested, isInLock: locks.length > 0 });
+    if (error === undefined) return false;
+    this.#run.reject(error, locks);
+    // The outer step may await the call, which never returns.
+    if (isNested) callbacks.dismiss(error.message, [step!.call]);
+    return true;
   }
 
   /** The error that a durable call must fail its run with, if any. */
   check(ref: StepRef, place: Place): QuorateError | undefined {
-    const { context, details } = this.#link.host;
+    const { context, details } = this.#run.link.host;
     const error = this.#errorOf(ref, place);
     if (error === undefined || details.isChecked || !details.hasSteps) return error;
     warnOnce(error.message, context.core.logger);
@@ -65,7 +88,7 @@ export class CallChecks {
   }
 
   #errorOf({ name, kind }: StepRef, { isNested, isInLock }: Place): QuorateError | undefined {
-    const { context, work } = this.#link.host;
+    const { context, work } = this.#run.link.host;
     if (isNested) return mistakeError(context, 'nestedCall', `called "${name}"`);
     // A patch never suspends the run.
     if (kind === 'patch' || context.workflow === undefined) return undefined;

@@ -91,7 +91,7 @@ export class StepRunner {
     const link = { host };
     this.link = link;
     this.open = new OpenCalls(host.context.core.clock);
-    this.#checks = new CallChecks(link);
+    this.#checks = new CallChecks(this);
     this.#scopesBefore = host.scopesBefore;
     this.commands = new StepCommands(link);
     this.records = new StepRecords(link, this.commands, (step, isNew) => this.#onRead(step, isNew));
@@ -197,7 +197,7 @@ export class StepRunner {
       if (branch.lostAt === undefined) this.reject(error);
       return new Promise(() => {});
     }
-    if (branch.lostAt === undefined && this.#failsFor(ref, step, locks))
+    if (branch.lostAt === undefined && this.#checks.failsRun(ref, step, locks))
       return new Promise(() => {});
     if (this.#thrown.size > 0 && context.workflow === undefined && state.isRunning)
       warnAbout(context, 'caughtOnQueue');
@@ -428,20 +428,6 @@ export class StepRunner {
     this.#outcomes.stop();
     for (const call of this.open.all()) if (call.state === 'queued') this.#park(call);
     this.state.check();
-  }
-
-  /** Fails the run if the call is a mistake. */
-  #failsFor(ref: StepRef, step: CallContext['step'], locks: Call['locks']): boolean {
-    const outer = this.callbacks.isInside(step) ? step!.call : undefined;
-    const error = this.#checks.check(ref, {
-      isNested: outer !== undefined,
-      isInLock: locks.length > 0,
-    });
-    if (error === undefined) return false;
-    this.reject(error, locks);
-    // It may await the call, which never returns.
-    if (outer !== undefined) this.callbacks.dismiss(error.message, [outer]);
-    return true;
   }
 
   #checkRoom(ref: StepRef): void {
