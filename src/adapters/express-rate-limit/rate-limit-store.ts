@@ -1,11 +1,13 @@
 /** Rate limits shared by all instances of a service. */
 
+import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/known-options.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import { fittedName } from '../../store/backends/key-layout.ts';
 import type { LimiterTuning } from '../../store/local/limiter.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
+import { claimDefaultPrefix } from '../default-prefix.ts';
 import {
   LocalHits,
   type LocalLimit,
@@ -17,7 +19,7 @@ import { callOptionsOf } from '../options.ts';
 
 /** Options of {@link RateLimitStore}. */
 export interface RateLimitStoreOptions extends LimiterTuning {
-  /** The key prefix, which separates this limiter from others. Default `rate/`. */
+  /** The key prefix, which separates this limiter from others. Default `rate/`, for one limiter of a store. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
@@ -37,8 +39,7 @@ export interface ClientHits {
 const windowMsDefault = 60_000;
 
 /**
- * A store for express-rate-limit that counts each request once across all instances. Limiters with
- * different windows need different prefixes.
+ * A store for express-rate-limit that counts each request once across all instances.
  *
  * @example
  * ```ts
@@ -57,10 +58,15 @@ export class RateLimitStore {
   readonly #store: Store;
   readonly #call: CallOptions;
   readonly #local: LocalHits | undefined;
+  readonly #freePrefix: () => void;
+  #isShutDown = false;
   #settings: object = {};
   #windowMs = windowMsDefault;
 
-  /** @param store the backing store, which the caller must close */
+  /**
+   * @param store the backing store, which the caller must close
+   * @throws QuorateError `invalid-config`, also for a store's second limiter without a `prefix`
+   */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
     options = readOptions(options, limitOptionNames);
     const { prefix = 'rate/' } = options;
@@ -69,6 +75,7 @@ export class RateLimitStore {
     this.prefix = prefix;
     const tuning = localTuningOf(options);
     if (tuning) this.#local = new LocalHits(store, prefix, tuning, new NodeCrypto());
+    this.#freePrefix = claimDefaultPrefix(store, 'express-rate-limit', options);
   }
 
   /** Called by the library with its options. */
@@ -95,9 +102,21 @@ export class RateLimitStore {
   }
 
   /** Resets a client's hit count. */
-  resetKey(key: string): Promise<void> {
-    if (this.#local) return Promise.reject(notLocal('resetKey()'));
-    return this.#store.resetLimit(this.#nameOf(key), this.#call);
+  async resetKey(key: string): Promise<void> {
+    if (this.#local) throw notLocal('resetKey()');
+    this.#checkOpen();
+    await this.#store.resetLimit(this.#nameOf(key), this.#call);
+  }
+
+  /** Rejects further calls, and frees the default prefix for another limiter. The counts stay. */
+  shutdown(): void {
+    this.#isShutDown = true;
+    this.#freePrefix();
+  }
+
+  #checkOpen(): void {
+    if (this.#isShutDown)
+      throw new QuorateError('closing', `the limiter "${this.prefix}" is shut down`);
   }
 
   /**
@@ -121,6 +140,7 @@ export class RateLimitStore {
 
   /** The library applies the limit itself, so hits above it must be counted too. */
   async #count(key: string, cost: number): Promise<ClientHits> {
+    this.#checkOpen();
     if (this.#local) {
       const { hits, resetAt } = await this.#local.add(key, this.#localLimit(), cost);
       return { totalHits: hits, resetTime: resetAt };

@@ -5,12 +5,13 @@ import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import type { HitCount } from '../../primitives/hit-count.ts';
 import type { LimiterTuning } from '../../store/local/limiter.ts';
 import type { Store } from '../../store/store.ts';
+import { claimDefaultPrefix } from '../default-prefix.ts';
 import { HitCounts, type Penalty } from '../hit-counts.ts';
 import { LocalHits, limitOptionNames, localTuningOf, notLocal } from '../local-hits.ts';
 
 /** Options of {@link rateLimitStore}. */
 export interface FastifyStoreOptions extends LimiterTuning {
-  /** The key prefix, which separates this registration of the plugin from others. Default `fastify/`. */
+  /** The key prefix, which separates this registration of the plugin from others. Default `fastify/`, for one registration on a store. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
@@ -47,6 +48,7 @@ interface LimiterOptions {
  * with its own limit has its own counts.
  *
  * @param store the backing store, which the caller must close
+ * @throws QuorateError `invalid-config`, also for a store's second registration without a `prefix`
  *
  * @example
  * ```ts
@@ -65,19 +67,38 @@ export function rateLimitStore(
   options = readOptions(options, limitOptionNames);
   const prefix = options.prefix ?? 'fastify/';
   const tuning = localTuningOf(options);
-  if (tuning) return localStore(new LocalHits(store, prefix, tuning, new NodeCrypto()));
-  const counts = new HitCounts(store, prefix, options, new NodeCrypto());
+  const Limiter = tuning
+    ? localStore(new LocalHits(store, prefix, tuning, new NodeCrypto()))
+    : exactStore(new HitCounts(store, prefix, options, new NodeCrypto()));
+  const claim = () => claimDefaultPrefix(store, '@fastify/rate-limit', options);
+  claim();
+  let registrations = 0;
+  // Each registration of the plugin constructs the class once.
+  return class extends Limiter {
+    constructor(pluginOptions: object) {
+      super(pluginOptions, new Scopes());
+      if (registrations++ > 0) claim();
+    }
+  };
+}
+
+type LimiterClass = new (limiter: LimiterOptions, scopes: Scopes) => FastifyStore;
+
+function exactStore(counts: HitCounts): LimiterClass {
   return class Limiter implements FastifyStore {
+    readonly #scopes: Scopes;
     readonly #scope: string;
     readonly #penalizes: Penalty['on'] | undefined;
 
-    constructor(limiter: LimiterOptions) {
-      this.#scope = scopeOf(limiter);
+    constructor(limiter: LimiterOptions, scopes: Scopes) {
+      this.#scopes = scopes;
+      this.#scope = scopes.add(limiter);
       if (limiter.continueExceeding) this.#penalizes = 'each';
       else if (limiter.exponentialBackoff) this.#penalizes = 'doubling';
     }
 
     incr(key: string, callback: HitsCallback, windowMs: number, points: number): void {
+      this.#scopes.endSetup();
       const on = this.#penalizes;
       // `points` is whatever the application's `max` function returned, which may be a string.
       const penalty = on && { points: Number(points), blockMs: windowMs, on };
@@ -93,27 +114,30 @@ export function rateLimitStore(
     }
 
     child(routeOptions: object): FastifyStore {
-      return new Limiter(routeOptions);
+      return new Limiter(routeOptions, this.#scopes);
     }
   };
 }
 
-function localStore(counts: LocalHits): new (pluginOptions: object) => FastifyStore {
+function localStore(counts: LocalHits): LimiterClass {
   return class LocalLimiter implements FastifyStore {
+    readonly #scopes: Scopes;
     readonly #scope: string;
     readonly #windowMs: number;
 
-    constructor(limiter: LimiterOptions) {
+    constructor(limiter: LimiterOptions, scopes: Scopes) {
       if (limiter.continueExceeding) throw notLocal('`continueExceeding`');
       if (limiter.exponentialBackoff) throw notLocal('`exponentialBackoff`');
       // Other processes do not learn of denied requests.
       if (Number(limiter.ban) > 0) throw notLocal('`ban`');
       if (typeof limiter.timeWindow === 'function') throw notLocal('a function as `timeWindow`');
-      this.#scope = scopeOf(limiter);
+      this.#scopes = scopes;
+      this.#scope = scopes.add(limiter);
       this.#windowMs = Number(limiter.timeWindow);
     }
 
     incr(key: string, callback: HitsCallback, windowMs: number, max: number): void {
+      this.#scopes.endSetup();
       settle(this.#add(key, windowMs, Number(max), 1), callback);
     }
 
@@ -126,7 +150,7 @@ function localStore(counts: LocalHits): new (pluginOptions: object) => FastifySt
     }
 
     child(routeOptions: object): FastifyStore {
-      return new LocalLimiter(routeOptions);
+      return new LocalLimiter(routeOptions, this.#scopes);
     }
 
     async #add(key: string, windowMs: number, points: number, cost: number): Promise<HitCount> {
@@ -134,6 +158,23 @@ function localStore(counts: LocalHits): new (pluginOptions: object) => FastifySt
       return [hits, leftMs];
     }
   };
+}
+
+/** Numbers the limiters of one registration that have the same scope, so that each has its own counts. */
+class Scopes {
+  #counts: Map<string, number> | undefined = new Map();
+
+  add(limiter: LimiterOptions): string {
+    const scope = scopeOf(limiter);
+    const count = (this.#counts?.get(scope) ?? 0) + 1;
+    this.#counts?.set(scope, count);
+    return count === 1 ? scope : `${count}:${scope}`;
+  }
+
+  /** A limiter that is created for each request must get no number, or it would never limit. */
+  endSetup(): void {
+    this.#counts = undefined;
+  }
 }
 
 /**

@@ -4,12 +4,13 @@ import { readOptions } from '../../base/known-options.ts';
 import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import type { LimiterTuning } from '../../store/local/limiter.ts';
 import type { Store } from '../../store/store.ts';
+import { claimDefaultPrefix } from '../default-prefix.ts';
 import { HitCounts } from '../hit-counts.ts';
 import { LocalHits, limitOptionNames, localTuningOf, notLocal } from '../local-hits.ts';
 
 /** Options of {@link ThrottlerStore}. */
 export interface ThrottlerStoreOptions extends LimiterTuning {
-  /** The key prefix. Default `throttler/`. */
+  /** The key prefix. Default `throttler/`, for one `ThrottlerStore` of a store. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
@@ -46,14 +47,24 @@ export interface ThrottlerRecord {
 export class ThrottlerStore {
   readonly #counts: HitCounts;
   readonly #local: LocalHits | undefined;
+  readonly #freePrefix: () => void;
 
-  /** @param store the backing store, which the caller must close */
+  /**
+   * @param store the backing store, which the caller must close
+   * @throws QuorateError `invalid-config`, also for a store's second one without a `prefix`
+   */
   constructor(store: Store, options: ThrottlerStoreOptions = {}) {
     options = readOptions(options, limitOptionNames);
     const prefix = options.prefix ?? 'throttler/';
     this.#counts = new HitCounts(store, prefix, options, new NodeCrypto());
     const tuning = localTuningOf(options);
     if (tuning) this.#local = new LocalHits(store, prefix, tuning, new NodeCrypto());
+    this.#freePrefix = claimDefaultPrefix(store, '@nestjs/throttler', options);
+  }
+
+  /** Called by Nest. Frees the default prefix for the next application on this store. */
+  onApplicationShutdown(): void {
+    this.#freePrefix();
   }
 
   /** Counts a request. Called by the library; version 5 passes only `key` and `ttlMs`. */

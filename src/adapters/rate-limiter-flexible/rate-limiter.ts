@@ -6,6 +6,7 @@ import { NodeCrypto } from '../../platform/crypto/node-crypto.ts';
 import type { HitCount } from '../../primitives/hit-count.ts';
 import { type LimiterTuning, tuningNames } from '../../store/local/limiter.ts';
 import type { Store } from '../../store/store.ts';
+import { claimDefaultPrefix } from '../default-prefix.ts';
 import { HitCounts } from '../hit-counts.ts';
 import { LocalHits, localTuningOf, notLocal } from '../local-hits.ts';
 import { readOwnOptions } from '../options.ts';
@@ -47,11 +48,11 @@ interface Settings {
 
 /**
  * Creates a limiter with the methods and options of `RateLimiterRedis`, such as `blockDuration` and
- * `insuranceLimiter`. Pass in the library, because limiters must extend its classes. Give each limiter
- * its own `keyPrefix`.
+ * `insuranceLimiter`. Pass in the library, because limiters must extend its classes.
  *
  * @param library the result of `import * as flexible from 'rate-limiter-flexible'`
  * @param store the backing store, which the caller must close
+ * @throws QuorateError `invalid-config`, also for a store's second limiter without a `keyPrefix`
  */
 export function rateLimiter<Library extends FlexibleLibrary>(
   library: Library,
@@ -95,6 +96,7 @@ export function rateLimiter<Library extends FlexibleLibrary>(
   const limiter = new RateLimiterQuorate(options);
   const tuning = localTuningOf(options);
   if (tuning) Object.assign(limiter, localMethods(store, limiter, tuning));
+  claimDefaultPrefix(store, 'rate-limiter-flexible', options, 'keyPrefix');
   return limiter as InstanceType<Library['RateLimiterRedis']>;
 }
 

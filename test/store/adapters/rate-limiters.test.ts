@@ -6,7 +6,8 @@ import { type FastifyStore, rateLimitStore } from '../../../src/fastify-rate-lim
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { ThrottlerStore } from '../../../src/nestjs-throttler.ts';
 import { NodeCrypto } from '../../../src/platform/crypto/node-crypto.ts';
-import { memoryStore } from '../../../src/store.ts';
+import { rateLimiter } from '../../../src/rate-limiter-flexible.ts';
+import { memoryStore, type Store } from '../../../src/store.ts';
 import { rejects } from '../support/rig.ts';
 
 type Method = 'incr' | 'read' | 'decr';
@@ -38,7 +39,8 @@ describe('@nestjs/throttler', () => {
 
   it('rejects until the window ends if blockDuration is 0, and accepts numbers as text', async () => {
     const store = memoryStore();
-    const hit = () => new ThrottlerStore(store).increment('ip', '5000' as never, '1' as never, 0);
+    const storage = new ThrottlerStore(store);
+    const hit = () => storage.increment('ip', '5000' as never, '1' as never, 0);
     await hit();
     await store.advance(2_000);
     expect(await hit()).toMatchObject({ isBlocked: true, timeToBlockExpire: 3 });
@@ -99,15 +101,70 @@ describe('@fastify/rate-limit', () => {
       global,
       new (rateLimitStore(store, { prefix: 'other/' }))({}),
       ...['/a', '/b'].map((url) => global.child({ routeInfo: { method: 'GET', url } })),
-      ...[1, 2].map((max) => global.child({ routeInfo: {}, max, timeWindow: 1_000 })),
+      ...[1, 2, 2].map((max) => global.child({ routeInfo: {}, max, timeWindow: 1_000 })),
     ];
     for (const each of limiters) expect(await call(each, 'incr')).toMatchObject({ current: 1 });
+  });
+
+  it('limits a client whose every request creates a limiter', async () => {
+    const global = new (rateLimitStore(memoryStore()))({});
+    const hit = () => call(global.child({ routeInfo: {}, max: 1, timeWindow: 1_000 }), 'incr');
+    for (const current of [1, 2, 3]) expect(await hit()).toMatchObject({ current });
+  });
+
+  it('rejects a second registration of one class without a prefix', async () => {
+    const Limiter = rateLimitStore(memoryStore());
+    new Limiter({});
+    await rejects(() => new Limiter({}), 'invalid-config', '`prefix`');
   });
 
   it('passes errors to the callback', async () => {
     const store = memoryStore();
     await store.close();
     await rejects(call(new (rateLimitStore(store))({}), 'incr'), 'closing');
+  });
+});
+
+describe('the default prefix', () => {
+  class Base {
+    duration = 1;
+  }
+  const flexible = { RateLimiterRedis: class extends Base {}, RateLimiterRes: Base };
+  type Open = (store: Store, options: { prefix?: string; local?: boolean }) => unknown;
+
+  it.each<[string, Open]>([
+    ['express-rate-limit', (store, options) => new RateLimitStore(store, options)],
+    ['@fastify/rate-limit', (store, options) => new (rateLimitStore(store, options))({})],
+    ['@nestjs/throttler', (store, options) => new ThrottlerStore(store, options)],
+    [
+      'rate-limiter-flexible',
+      (store, { prefix, local }) =>
+        rateLimiter(flexible, store, { keyPrefix: prefix, local } as never),
+    ],
+  ])('serves one limiter of %s in each store', async (library, open) => {
+    for (const store of [memoryStore(), memoryStore()]) {
+      for (const local of [false, true]) {
+        open(store, { local });
+        await rejects(() => open(store, { local }), 'invalid-config', library);
+        for (const prefix of ['shared/', 'shared/']) open(store, { local, prefix });
+      }
+      await store.close();
+    }
+  });
+
+  it('is free again after a shutdown, which keeps the counts', async () => {
+    const store = memoryStore();
+    const old = new RateLimitStore(store);
+    await old.increment('ip');
+    old.shutdown();
+    await rejects(old.increment('ip'), 'closing');
+    await rejects(old.resetKey('ip'), 'closing');
+    expect(await new RateLimitStore(store).increment('ip')).toMatchObject({ totalHits: 2 });
+    old.shutdown();
+    await rejects(() => new RateLimitStore(store), 'invalid-config');
+
+    new ThrottlerStore(store).onApplicationShutdown();
+    expect(await new ThrottlerStore(store).increment('ip', 1_000)).toMatchObject({ totalHits: 1 });
   });
 });
 

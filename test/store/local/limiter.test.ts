@@ -236,7 +236,7 @@ it('rejects invalid arguments, and calls after close', async () => {
 it('express-rate-limit counts any key locally, and rejects what needs exact counts', async () => {
   const t = rig();
   const open = (settings: object) => {
-    const hits = new RateLimitStore(t.store, { local: true });
+    const hits = new RateLimitStore(t.store, { local: true, prefix: 'shared/' });
     return { hits, init: () => hits.init({ windowMs: 1_000, ...{ limit: 2, ...settings } }) };
   };
   const { hits, init } = open({});
@@ -259,7 +259,7 @@ it('express-rate-limit counts any key locally, and rejects what needs exact coun
 
 it("Fastify's and Nest's adapters reject what needs exact counts", async () => {
   const { store } = rig();
-  const Local = rateLimitStore(store, { local: true });
+  const Local = rateLimitStore(store, { local: true, prefix: 'shared/' });
   for (const wrong of [
     { ban: 2 },
     { continueExceeding: true },
