@@ -43,6 +43,8 @@ export interface Found<Value> {
 interface WriteOptions {
   /** The revision that the record must still have. */
   readonly replaces?: number | undefined;
+  /** Writes only if the record exists, whatever its revision. */
+  readonly mustExist?: boolean;
   readonly settlesMs?: number | undefined;
 }
 
@@ -115,12 +117,12 @@ export class SessionMap<Value> extends TtlMap<Value> {
     return { value, seen: { key, text, revision, endsMs, settlesMs } };
   }
 
-  /** Undefined if the revision did not match, or a TTL that has run out deleted the session. */
+  /** Undefined if a condition did not hold, or a TTL that has run out deleted the session. */
   async write(
     key: string,
     value: Value,
     ttlMs: number,
-    { replaces, settlesMs }: WriteOptions = {},
+    { replaces, mustExist, settlesMs }: WriteOptions = {},
   ): Promise<Written | undefined> {
     if (ttlMs <= 0) return void (await this.#texts.delete(key, this.#call));
     const { executor, clock } = this.#core;
@@ -132,6 +134,7 @@ export class SessionMap<Value> extends TtlMap<Value> {
     const args = {
       changes: putOf(at, { keepMs: Math.min(keepMs, durationMsMax) }),
       ...(replaces !== undefined && { unchanged: [{ key: at, revision: replaces }] }),
+      ...(mustExist && { exists: at }),
     };
     const {
       value: isWritten,

@@ -60,6 +60,8 @@ export class StoredSessions implements Sessions {
   readonly #ttlMs: number;
   /** What each request last read or wrote, so that its touch needs no read. */
   readonly #seen = new WeakMap<SessionContent, Seen | undefined>();
+  /** The id under which each object was loaded or saved. If that session is gone, it was ended. */
+  readonly #ids = new WeakMap<SessionContent, string | undefined>();
 
   constructor(store: Store, { prefix, ttlMs, call }: SessionSettings) {
     this.map = new SessionMap(store, prefix, call);
@@ -68,20 +70,23 @@ export class StoredSessions implements Sessions {
 
   async get(id: string): Promise<SessionContent | undefined> {
     const found = await this.map.read(id);
-    if (found !== undefined) this.#remember(found.value, found.seen);
+    if (found !== undefined) this.#remember(found.value, id, found.seen);
     return found?.value;
   }
 
   adopt(loaded: SessionContent, session: SessionContent): void {
-    this.#remember(session, this.#seen.get(loaded));
+    this.#remember(session, this.#ids.get(loaded), this.#seen.get(loaded));
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
     const ttlMs = lifetimeMs(session, this.#ttlMs, this.#seen.get(session));
     this.#seen.delete(session);
-    if (generation !== undefined)
+    if (generation !== undefined) {
       await replaceSession(this.map, { id, generation, draftFor: () => ({ session, ttlMs }) });
-    else this.#remember(session, await this.map.write(id, session, ttlMs));
+      return;
+    }
+    const mustExist = this.#ids.get(session) === id;
+    this.#remember(session, id, await this.map.write(id, session, ttlMs, { mustExist }));
   }
 
   touch(id: string, session: SessionContent): Promise<void> {
@@ -99,7 +104,9 @@ export class StoredSessions implements Sessions {
     return this.map.clear();
   }
 
-  #remember(session: SessionContent, seen: Seen | undefined): void {
-    if (typeof session === 'object' && session !== null) this.#seen.set(session, seen);
+  #remember(session: SessionContent, id: string | undefined, seen: Seen | undefined): void {
+    if (typeof session !== 'object' || session === null) return;
+    this.#ids.set(session, id);
+    this.#seen.set(session, seen);
   }
 }
