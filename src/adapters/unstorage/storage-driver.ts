@@ -47,7 +47,7 @@ export interface StorageDriver {
   clear(base?: string): Promise<void>;
   /** Reports changes made by any instance. Resolves to a function that stops watching. */
   watch(watcher: StorageWatcher): Promise<() => void>;
-  /** Stops all watches. The store stays open. */
+  /** Stops all watches, and rejects further writes. The store stays open. */
   dispose(): void;
 }
 
@@ -81,10 +81,15 @@ export function storageDriver(store: Store, options: StorageDriverOptions = {}):
   const items: Keyspace<Uint8Array> = store.keyspace(prefix, bytes);
   const call = callOptionsOf(options);
   const watches = new Set<AbortController>();
+  let isDisposed = false;
+  const openItems = (): Keyspace<Uint8Array> => {
+    if (isDisposed) throw new QuorateError('closing', `the driver for "${prefix}" is disposed`);
+    return items;
+  };
   const timesOf = ({ ttl = options.ttl }: StorageItemOptions = {}): PutOptions =>
     ttl ? { ...call, ttlMs: 1000 * ttl } : call;
   const setItemRaw: StorageDriver['setItemRaw'] = async (key, value, given) => {
-    await items.put(key, bytesOf(key, value), timesOf(given));
+    await openItems().put(key, bytesOf(key, value), timesOf(given));
   };
   return {
     name: 'quorate',
@@ -99,23 +104,26 @@ export function storageDriver(store: Store, options: StorageDriverOptions = {}):
     getItemRaw: async (key) => (await items.get(key, call)) ?? null,
     setItem: setItemRaw,
     setItemRaw,
-    removeItem: async (key) => void (await items.delete(key, call)),
+    removeItem: async (key) => void (await openItems().delete(key, call)),
     getKeys: async (base = '') => {
       const keys: string[] = [];
       for await (const { key } of items.entries({ ...call, prefix: base })) keys.push(key);
       return keys;
     },
-    clear: (base = '') => items.deleteAll({ ...call, prefix: base }),
+    clear: async (base = '') => openItems().deleteAll({ ...call, prefix: base }),
     watch: async (watcher) => {
       const controller = new AbortController();
+      void tell(openItems(), watcher, controller.signal).catch(
+        options.watchFailed ?? warnOfFailure,
+      );
       watches.add(controller);
-      void tell(items, watcher, controller.signal).catch(options.watchFailed ?? warnOfFailure);
       return () => {
         watches.delete(controller);
         controller.abort();
       };
     },
     dispose: () => {
+      isDisposed = true;
       for (const controller of watches) controller.abort();
       watches.clear();
     },

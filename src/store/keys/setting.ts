@@ -84,9 +84,14 @@ export class Setting<Value, Given = Value> {
     return this.#value;
   }
 
-  /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
+  /**
+   * Sets the value for all instances. The local `value` is updated before the promise resolves.
+   * @throws QuorateError `closing` after `close()`
+   */
   set(value: Given, options: WriteOptions = {}): Promise<void> {
     return this.#core.startCall('value', () => {
+      if (this.#closed.aborted)
+        throw new QuorateError('closing', `${this.#key} is closed: open it again`);
       options = readOptions(options, writeOptionNames);
       return whenEncoded(encodeValue(this.#format, value), (bytes) => this.#write(bytes, options));
     });
@@ -101,11 +106,11 @@ export class Setting<Value, Given = Value> {
 
   /** Calls `listener` with each new value. Returns a function that unsubscribes. */
   onChange(listener: (value: Value) => void): () => void {
-    this.#listeners.add(listener);
+    if (!this.#closed.aborted) this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Stops watching the setting. Closing the store also does this. */
+  /** Stops watching the setting, and rejects further writes. Closing the store also does this. */
   close(): void {
     this.#closed.fire(undefined);
     this.#listeners.clear();

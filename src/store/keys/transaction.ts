@@ -138,6 +138,7 @@ export async function transact<Value, Given, Result>(
         deadline.abort(error);
       });
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
+      attempt.writes.close('transaction');
       // An asynchronous value may have been rejected since the callback ended.
       hold.throwIfRejected();
       if (attempt.writes.size === 0 && holding === undefined) return result;

@@ -112,6 +112,7 @@ export class WriteBuffer {
   readonly #messages: PreparedMessage[] = [];
   readonly #events: ItemEvent[] = [];
   #bytes = envelopeBytes;
+  #closedOwner: string | undefined;
 
   /**
    * @param ownOperations how many operations the store itself adds to the same etcd transaction
@@ -213,6 +214,11 @@ export class WriteBuffer {
     return Promise.all(values).then((blobs) => ({ changes, blobs }));
   }
 
+  /** Makes every later write throw, because nothing would commit it. */
+  close(owner: string): void {
+    this.#closedOwner = owner;
+  }
+
   clear(): void {
     this.#keys.clear();
     this.#ttls.clear();
@@ -266,6 +272,10 @@ export class WriteBuffer {
 
   /** Returns false if the write must be ignored, because its transaction was rejected. */
   #grow({ operations, bytes }: Record<'operations' | 'bytes', number>): boolean {
+    if (this.#closedOwner !== undefined) {
+      const text = `a write came after its ${this.#closedOwner} had returned, and would be lost: await everything that writes`;
+      throw new QuorateError('read-only', text);
+    }
     this.onWrite?.();
     const { cluster } = this.#core.executor;
     const operationsMax = cluster.operationsMax + (cluster.isNative ? 0 : this.#spareOperations);

@@ -150,6 +150,7 @@ async function attempt(
       `${key} returned after it saw its signal, so it is not done: call once() again`,
     );
   }
+  buffer.close('once()');
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {

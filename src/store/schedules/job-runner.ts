@@ -186,6 +186,7 @@ export class JobRunner {
     } finally {
       unwatch();
     }
+    buffer.close('scheduled run');
     return buffer.encode();
   }
 

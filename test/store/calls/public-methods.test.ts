@@ -149,7 +149,7 @@ const classes = {
     open: (store) => store.cache('c', json(), cacheOptions),
     effects: {
       getOrSet: (cache) => cache.getOrSet('a', () => 1),
-      invalidate: (cache) => cache.invalidate({ keys: [] }),
+      invalidate: (cache) => cache.invalidate({ keys: ['a'] }),
       clear: (cache) => cache.clear(),
     },
   }),
@@ -219,6 +219,21 @@ describe('a method with an effect', () => {
     expect(onSettled).not.toHaveBeenCalled();
     expect(commandsIn(t.requests)).toEqual([]);
   });
+
+  it.each(callsOf('effects'))(
+    '$name has none once the store is closed',
+    async ({ name, open, call }) => {
+      const t = rig();
+      const handle = await open(t.store);
+      await t.within(1_000, t.store.close());
+      t.requests.length = 0;
+      const called = Promise.try(call, handle, t.store);
+      // These run until the store closes, so they end at once.
+      if (/\.(work|schedule)$/.test(name)) await t.within(1_000, called);
+      else await t.within(1_000, rejects(called, 'closing'));
+      expect(commandsIn(t.requests)).toEqual([]);
+    },
+  );
 
   const { Queue, Workflow } = classes;
   it.each(callsOf('effects', { Queue, Workflow }))(
