@@ -119,7 +119,9 @@ describe.each(formats)('with %s format', (_, format) => {
       await codeOf(setting.set(mebibyte, options));
       await codeOf(keys.compareAndSet('new', { expected: undefined, value: mebibyte }, options));
     }
-    for (const txn of ended) txn.put('late', mebibyte);
+    for (const txn of ended.slice(0, 2))
+      expect(() => txn.put('late', mebibyte)).toThrow('would be lost');
+    for (const txn of ended.slice(2)) txn.put('late', mebibyte);
     expect(await capacity()).toBe(waitingMax);
   });
 

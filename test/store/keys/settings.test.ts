@@ -53,11 +53,12 @@ it('keeps a value that was set while the setting was catching up after a compact
   expect([setting.value, t.seen]).toEqual(['new', ['new']]);
 });
 
-it('does not call listeners for a set() after close()', async () => {
+it('does not call listeners for a set() that ends after close()', async () => {
   const t = rig();
   const setting = await t.store.setting('s', text, { initial: '' });
   setting.onChange((value) => t.seen.push(value));
+  const set = setting.set('a');
   setting.close();
-  await setting.set('a');
+  await set;
   expect([setting.value, t.seen]).toEqual(['a', []]);
 });
