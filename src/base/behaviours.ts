@@ -90,6 +90,7 @@ const behaviours = {
     'long-backoffs',
     'producer-retries',
     'prompt-stop-checks',
+    'recovered-time',
   ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;
 

@@ -366,7 +366,12 @@ test("the first lease waits for the store, and covers the store's sessions", asy
   await rig.pass(6_000);
   rig.expectLine('warn: cannot renew…the store is not open on this member yet');
   const space = () => ({ usedBytes: 0, isDiskFull: false });
-  const store = { space, isRecoverable: () => true, longestSessionMs: async () => 50_000 };
+  const store = {
+    space,
+    clockOffsetMs: () => undefined,
+    isRecoverable: () => true,
+    longestSessionMs: async () => 50_000,
+  };
   manager.attach(store);
   await manager.ready();
   expect([rig.record!.lease!.sessionTtlMs, manager.obstacle(50_000)]).toEqual([50_000, undefined]);

@@ -74,6 +74,7 @@ export interface ManagerInit extends MemberOrigin {
 export interface ManagedStore {
   isRecoverable(): boolean;
   space(): StoreSpace;
+  clockOffsetMs(): number | undefined;
   /** The longest TTL of its current sessions. */
   longestSessionMs(): Promise<number>;
 }
@@ -115,6 +116,7 @@ export class Manager implements MemberManager {
         isBlocked: (id) => this.disk.isBlocked(id),
         mayTakeOver: () => init.mayTakeOver() && !this.disk.isHanging,
         isLeaving: () => this.isLeaving,
+        clockOffsetMs: () => this.#store?.clockOffsetMs(),
         wake: () => this.#pacer.wake(),
         longestSessionMs: async () => {
           if (this.#store !== undefined || init.mustStay)

@@ -34,7 +34,9 @@ export interface MemberOrigin {
   readonly claimed?: { readonly claim: Claim; readonly before: ClusterRecord } | undefined;
 }
 
-export interface MemberBucketInit extends MemberOrigin, Pick<KeeperInit, 'isBlocked'> {
+export interface MemberBucketInit
+  extends MemberOrigin,
+    Pick<KeeperInit, 'isBlocked' | 'clockOffsetMs'> {
   readonly ports: Ports;
   readonly member: MemberControl;
   readonly settings: ClusterSettings;

@@ -164,7 +164,14 @@ test('a restore applies only to the record that it was planned from', () => {
 test('a restore remembers what it replaces, and an earlier state may predate the upgrade', () => {
   const loss = { atMs: 1, keptUntilMs: 0 };
   const older = { id: 'older', restores: 0, replacedMs: 0 };
-  const history = { restores: 2, recoveries: 1, loss, isUpgraded: true, formerArchives: [older] };
+  const history = {
+    restores: 2,
+    recoveries: 1,
+    loss,
+    isUpgraded: true,
+    formerArchives: [older],
+    clockOffsetMs: 5,
+  };
   const found = { ...sealed, ...history, replacedClusters: [11, 12, 13, 14, 15, 16, 17, 18] };
   const from = (recovery: object) =>
     changes.restored(found, found, { ...replacement, recovery: { restores: 0, ...recovery } })!;
@@ -179,7 +186,7 @@ test('a restore remembers what it replaces, and an earlier state may predate the
     'older,a',
     'older,a,copy',
   ]);
-  expect(from({ atMs: 1 }).isUpgraded).toBeUndefined();
+  expect(from({ atMs: 1 })).toMatchObject({ isUpgraded: undefined, clockOffsetMs: undefined });
   const again = changes.restored(from({}), from({}), replacement)!;
   expect(again.replacedClusters).toEqual(from({}).replacedClusters);
 });

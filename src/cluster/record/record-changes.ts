@@ -285,6 +285,7 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
     recovery,
     formerArchives: [...formerArchives, ...replaced],
     revision: 0,
+    clockOffsetMs: recovery.atMs === undefined ? found.clockOffsetMs : undefined,
     // An earlier state may predate the upgrade, and be wanted for a rollback.
     isUpgraded: recovery.atMs === undefined ? found.isUpgraded : undefined,
     ...fieldsOf(recovery.atMs === undefined ? marksOf(found) : []),

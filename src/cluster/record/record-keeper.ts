@@ -39,6 +39,8 @@ export interface KeeperInit {
   mayTakeOver(): boolean;
   /** Whether that member responds, but cannot store anything. */
   isBlocked?(id: MemberId): boolean;
+  /** The value for the record's field of this name, if this member knows it. */
+  clockOffsetMs?(): number | undefined;
   /** Whether this member uploads the backup, and that can be restored, however far it lags. */
   isBackedUp(): boolean;
   /** Called with each record that names this member's cluster. */
@@ -51,6 +53,8 @@ export interface KeeperInit {
 export const readEveryMs = 5_000;
 const retryMs = 500;
 const relayedMsMax = 2_000;
+/** A smaller change of the clock offset is not worth a write. */
+const driftMsMin = 1_000;
 
 export class RecordKeeper {
   readonly records: RecordRepository;
@@ -216,7 +220,10 @@ export class RecordKeeper {
     }
     if (stopped.aborted) return;
     this.#standIn();
-    const record = await this.update((found) => this.#maintained(found));
+    const record = await this.update((found) => {
+      const maintained = this.#maintained(found);
+      return this.#withClockOffset(maintained ?? found) ?? maintained;
+    });
     if (stopped.aborted || record === undefined) return;
     if (!isRunning(record, clusterId)) return this.#yieldTo(record);
     this.#init.onRecord(record);
@@ -246,6 +253,15 @@ export class RecordKeeper {
     if (isListed && isCurrent) return undefined;
     if (removed.includes(own.id)) return undefined;
     return { ...record, isUpgraded: true, members: [...kept.filter((each) => !isOwn(each)), own] };
+  }
+
+  /** The record with the leader's clock offset; undefined if it is current. */
+  #withClockOffset(record: ClusterRecord | undefined): ClusterRecord | undefined {
+    const { leads, stopped, clusterId } = this.#member;
+    const clockOffsetMs = leads && !stopped.aborted ? this.#init.clockOffsetMs?.() : undefined;
+    if (clockOffsetMs === undefined || !isRunning(record, clusterId)) return undefined;
+    const driftMs = Math.abs(clockOffsetMs - (record.clockOffsetMs ?? Number.POSITIVE_INFINITY));
+    return driftMs < driftMsMin ? undefined : { ...record, clockOffsetMs };
   }
 
   /**

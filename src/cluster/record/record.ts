@@ -105,6 +105,8 @@ export interface ClusterRecord extends UpgradeFields {
   readonly loss?: Loss | undefined;
   /** The Raft clusters that the latest restores replaced. Their directories may hold lost writes. */
   readonly replacedClusters?: readonly number[] | undefined;
+  /** Like a seal's, for a restore of the latest state: keys that expired meanwhile stay gone. */
+  readonly clockOffsetMs?: number | undefined;
   /** The state that the latest restore started from. */
   readonly recovery?: Recovery | undefined;
   readonly formerArchives: readonly FormerArchive[];

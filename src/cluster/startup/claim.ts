@@ -104,7 +104,8 @@ async function restoreSealed(
     const raising = { bumper: bumpRevision, raises: raisesByCount(restores) };
     await restoreMemberOn(ports, options, restores > 0 ? raising : undefined);
   }
-  if (sealed?.clockOffsetMs !== undefined) await placeAnchor(ports.disk, sealed.clockOffsetMs);
+  const clockOffsetMs = sealed?.clockOffsetMs ?? (backup && record.clockOffsetMs);
+  if (clockOffsetMs !== undefined) await placeAnchor(ports.disk, clockOffsetMs);
   const lacksBackup = backup === undefined;
   await directory.mark({
     storeId,

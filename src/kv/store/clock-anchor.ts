@@ -2,8 +2,7 @@
  * The clock anchor: a file in which a member notes how far its wall clock is ahead of cluster time.
  * After a restart, that offset tells what cluster time would be had the cluster never stopped. Only
  * differences on this member's own clock matter, so constant skew has no effect. Backups don't
- * contain it, so a restore counts no downtime, except after a clean shutdown of a self-managing
- * cluster, which passes the offset on through its object-storage bucket.
+ * contain it. A self-managing cluster passes the offset on through the record in its bucket.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -67,6 +66,10 @@ export class ClockAnchor {
   /** Resolves when no file operation is running. */
   get settled(): Promise<void> {
     return this.#settled;
+  }
+
+  get offsetMs(): number | undefined {
+    return this.#offsetMs;
   }
 
   /** The cluster time by this member's wall clock; undefined if no offset has been recorded. */

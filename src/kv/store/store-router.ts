@@ -112,6 +112,13 @@ export class StoreRouter {
     return this.#service.nowMs;
   }
 
+  /** How far the wall clock is ahead of cluster time, once a recovery may use that. */
+  get clockOffsetMs(): number | undefined {
+    const { member, anchor } = this.#init;
+    const isUsable = this.#downtime.isCurrent && member.engine.has('recovered-time');
+    return isUsable ? anchor.offsetMs : undefined;
+  }
+
   get expiredReads(): ExpiredReads {
     return this.#service.expiredReads;
   }

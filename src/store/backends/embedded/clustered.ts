@@ -97,6 +97,7 @@ class Clustered {
     return {
       isRecoverable: () => this.#isRecoverable(kv),
       space: () => partsOf(kv).housekeeping.space,
+      clockOffsetMs: () => partsOf(kv).store.clockOffsetMs,
       longestSessionMs: () => longestSessionMs(kv),
       activateNativeCommands: () => activateNativeCommands(kv),
       endRestoredSessions: () => endRestoredSessions(kv),
