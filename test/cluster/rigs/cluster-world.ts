@@ -33,7 +33,15 @@ export const tuning: Tuning = {
   log: { segmentBytes: 2 ** 18, firstSegmentBytes: 2 ** 16, reserveBytes: 0 },
 };
 
+/** The code that a replica runs. */
+export interface Build {
+  readonly openBackend: typeof openBackend;
+  readonly storeOn: typeof storeOn;
+}
+
 export type ReplicaOptions = Partial<Omit<OpenStoreOptions, 'cluster'>> & {
+  /** Default: the current one. */
+  readonly build?: Build;
   readonly cluster?: ClusterOptions | undefined;
 };
 
@@ -244,18 +252,18 @@ export class ClusterWorld {
     const openBucket = async (bucket: unknown) => ({ bucket, location: 'BUCKET', flags });
     const ports = { ...this.portsOf(simulated), setAside, openBucket };
     replica.ports = ports;
-    const { cluster, ...given } = replica.options;
+    const { cluster, build = { openBackend, storeOn }, ...given } = replica.options;
     const isManaged = cluster !== undefined || !('cluster' in replica.options);
     const options = {
       ...{ dataDir: '', secret, logger: this.loggerOf(name), signal: abort.signal, ...given },
       ...(isManaged && { cluster: { ...this.clusterOf(name, ports), ...cluster } }),
     } as OpenStoreOptions;
-    const backend = await openBackend(ports, options, tuning);
+    const backend = await build.openBackend(ports, options, tuning);
     backend.onEnd((error) => {
       replica.error = error;
     });
     replica.backend = backend;
-    replica.store = await storeOn(backend, { ...options, name });
+    replica.store = await build.storeOn(backend, { ...options, name });
     this.onReady(replica);
     return replica.store;
   }

@@ -231,6 +231,7 @@ export class EntryGenerator {
     visibilityMs: this.#pick([0, 50, 30_000, 30_000, durationMsMax]),
     isWorkflow: this.#newer(() => true),
     ...this.#newer(() => ({ version: 1 + this.below(2), crashes: this.below(3) })),
+    unset: this.#newer(() => (this.#chance(0.4) ? this.below(8) : undefined)),
   });
   readonly #item = () => ({
     queue: this.#queue(),

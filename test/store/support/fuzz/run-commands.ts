@@ -146,6 +146,7 @@ export function itemTraits(below: Source['below']): object {
     { name: 'n', incarnation: 'i' },
     { retryMs: 5, backoff: 'fixed' },
     { keepCompleted: false, keepFailed: false },
+    { retryDefaults: { attempts: 1, retryMs: 7_200_000, backoff: 'fixed' } },
   ];
-  return { version: below(4) || undefined, ...others[below(4)] };
+  return { version: below(4) || undefined, ...others[below(5)] };
 }

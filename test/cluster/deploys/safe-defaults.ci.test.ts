@@ -1,0 +1,161 @@
+/** The rules of level 0.9, in a simulated cluster that begins on the code of release 0.8. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { pathToFileURL } from 'node:url';
+import { expect, onTestFinished, test } from 'vitest';
+import { defaultRetention } from '../../../src/primitives/queue/queue-state.ts';
+import { json, QuorateError, type Store } from '../../../src/store.ts';
+import { releasedCheckout } from '../../compat/released.ts';
+import { numbers } from '../../store/support/rig.ts';
+import {
+  type Build,
+  ClusterWorld,
+  type Replica,
+  type ReplicaOptions,
+} from '../rigs/cluster-world.ts';
+
+const options = { sessionTtlMs: 2_000, cluster: { recover: 'auto', leaseMs: 3_000 } } as const;
+const mailsToSend = 3_000;
+
+async function releasedBuild(checkout: string): Promise<Build> {
+  const load = (file: string) => import(pathToFileURL(`${checkout}/dist/src/${file}.js`).href);
+  // The simulated disk and network throw the errors of this build.
+  const { QuorateError: Released } = await load('base/errors');
+  const isError = (error: object) =>
+    [Released, QuorateError].some(({ prototype }) =>
+      Object.prototype.isPrototypeOf.call(prototype, error),
+    );
+  Object.defineProperty(Released, Symbol.hasInstance, { value: isError, configurable: true });
+  onTestFinished(() => void Reflect.deleteProperty(Released, Symbol.hasInstance));
+  // The entry point, which is a bundle of its own, would set this.
+  const { lockScopes } = await load('store/runtime/lock-scopes');
+  lockScopes.storage = new AsyncLocalStorage();
+  return { ...(await load('store/open')), ...(await load('store/open-options')) };
+}
+
+class Shop {
+  readonly cluster: ClusterWorld;
+  /** How often each effect has happened. */
+  readonly effects = new Map<string, number>();
+  /** The customer that was first charged under each idempotency key. */
+  readonly charged = new Map<string, string>();
+  mails = 0;
+  #rounds = 0;
+
+  constructor(seed: number) {
+    this.cluster = new ClusterWorld(seed);
+    this.cluster.onReady = (replica) => this.#work(replica);
+  }
+
+  get store(): Store {
+    return this.cluster.running.at(-1)!.store!;
+  }
+
+  async deploy(given: ReplicaOptions): Promise<void> {
+    const { cluster } = this;
+    for (const old of cluster.running) {
+      await cluster.scaleUp(1, given);
+      await cluster.run(cluster.stop(old));
+    }
+  }
+
+  /** Checks what holds at every level. With `isNew`, also what needs level 0.9. */
+  async check(isNew: boolean): Promise<void> {
+    const { cluster, store } = this;
+    const round = ++this.#rounds;
+    await cluster.run(store.put(`code/${round}`, 'x', { ttlMs: 1_000 }));
+    await cluster.run(store.queue('payouts', json(), { attempts: 1 }).push(`payout ${round}`));
+    await cluster.run(store.queue('orders').push('first order', { id: 'first' }));
+    await cluster.pass(3_000);
+    expect(await cluster.run(store.get(`code/${round}`))).toBeUndefined();
+    expect(this.effects.get('first order')).toBe(1);
+    if (isNew) expect(this.effects.get(`payout ${round}`)).toBe(1);
+  }
+
+  #note(effect: unknown): void {
+    this.effects.set(String(effect), (this.effects.get(String(effect)) ?? 0) + 1);
+  }
+
+  #work({ store: given, options: { build }, ports }: Replica): void {
+    const store = given!;
+    const sleep = (ms: number) => new Promise<void>((resolve) => ports!.clock.after(ms, resolve));
+    void store.queue('orders').work((order) => this.#note(order));
+    void store.queue('payouts').work((payout) => {
+      this.#note(payout);
+      throw new Error('the bank is down');
+    });
+    void store.queue('newsletters').work(async (_, { signal }) => {
+      for (; this.mails < mailsToSend && !signal.aborted; this.mails++) await sleep(20);
+      // Release 0.8 would record a return as success.
+      if (build !== undefined) signal.throwIfAborted();
+    });
+    void store.workflow('locked').work(async (_, run) => {
+      for (const name of ['before', 'after']) {
+        await store.lock('stock', () => run.step(name, () => this.#note(name)));
+        if (name === 'before') await run.waitFor('go');
+      }
+    });
+    const charges = store.queue<string>('charges');
+    void store.queue('billing').work((_, { writes }) => {
+      const billed = [...this.charged.values()];
+      for (const customer of 'abcdefghij')
+        if (!billed.includes(customer)) writes.push(charges, customer);
+    });
+    void charges.work(async (customer, { id }) => {
+      if (!this.charged.has(id)) this.charged.set(id, customer);
+      await sleep(20);
+    });
+  }
+}
+
+test.for([1, 2])(
+  'jobs and keys stay right through an upgrade, a rollback, a restart and a recovery (seed %i)',
+  async (seed, context) => {
+    const build = await releasedBuild(await releasedCheckout(context, '5f9d711c'));
+    // Fewer items than this complete before the level is active, so those entries replay as 0.8 applied them.
+    const { count } = defaultRetention;
+    Object.assign(defaultRetention, { count: 20 });
+    onTestFinished(() => void Object.assign(defaultRetention, { count }));
+    const shop = new Shop(seed);
+    const { cluster } = shop;
+    await cluster.scaleUp(3, { ...options, build });
+    await cluster.run(shop.store.workflow('locked').push(null, { id: 'run' }));
+    await cluster.run(shop.store.queue('newsletters').push(null, { id: 'letter' }));
+    await cluster.run(shop.store.put('old', 'x', { ttlMs: 200_000 }));
+    const oldEndsMs = cluster.world.nowMs + 200_000;
+    await shop.check(false);
+
+    for (const next of [options, { ...options, build }]) {
+      await shop.deploy(next);
+      await shop.check(false);
+      expect((await cluster.status()).release).toBe('0.8');
+    }
+    await shop.deploy({ ...options, cluster: { ...options.cluster, rollbackWindowMs: 0 } });
+    await cluster.until(() => cluster.voters.every(({ member }) => member!.engine.has('kept-ids')));
+    await shop.deploy(options);
+    await cluster.run(shop.store.queue('orders').pushMany(numbers(30).map((value) => ({ value }))));
+    await shop.check(true);
+    expect(await cluster.run(shop.store.queue('orders').get('first'))).toBeUndefined();
+    await cluster.run(shop.store.workflow('locked').send('run', 'go'));
+    await cluster.run(shop.store.workflow('locked').result('run'));
+    await cluster.run(shop.store.queue('newsletters').result('letter'), 120_000);
+    expect([shop.mails, shop.effects.get('before'), shop.effects.get('after')]).toEqual([
+      mailsToSend,
+      1,
+      1,
+    ]);
+
+    const crashed = cluster.running;
+    for (const replica of crashed) cluster.kill(replica, 'lost');
+    await cluster.run(Promise.all(crashed.map((replica) => cluster.start({}, replica).opened)));
+    await shop.check(true);
+
+    await cluster.run(shop.store.flush(() => shop.store.queue('billing').push(null)));
+    await cluster.until(() => shop.charged.size >= 5);
+    for (const replica of cluster.running) cluster.kill(replica);
+    await cluster.scaleUp(3, options);
+    await cluster.pass(Math.max(10_000, oldEndsMs + 1_000 - cluster.world.nowMs));
+    expect([...shop.charged.values()].sort().join('')).toBe('abcdefghij');
+    await shop.check(true);
+    expect(await cluster.run(shop.store.get('old'))).toBeUndefined();
+  },
+);
