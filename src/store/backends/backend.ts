@@ -193,6 +193,11 @@ export abstract class Backend {
     this.logger = logger;
   }
 
+  /** How much time a test is about to skip. */
+  get skipsMs(): number {
+    return 0;
+  }
+
   /**
    * Sends an encoded native request.
    * @throws QuorateError `native-store-required` if the server has none

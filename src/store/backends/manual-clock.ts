@@ -34,6 +34,7 @@ export interface RealTime {
 export class ManualClock implements Clock {
   readonly #startedMs: number;
   #nowMs = 0;
+  #untilMs = 0;
   readonly #timers = new Set<Timer>();
   /** The number of callbacks waiting for the end of a real event-loop turn. */
   #soon = 0;
@@ -54,6 +55,11 @@ export class ManualClock implements Clock {
 
   monotonicMs(): number {
     return this.#nowMs;
+  }
+
+  /** How much further the current `advance()` goes. */
+  get leftMs(): number {
+    return Math.max(0, this.#untilMs - this.#nowMs);
   }
 
   wallMs(): number {
@@ -107,6 +113,7 @@ export class ManualClock implements Clock {
   /** Advances the clock, firing due timers in order and letting each one's work settle. */
   async advance(durationMs: number): Promise<void> {
     const endMs = this.#nowMs + durationMs;
+    this.#untilMs = endMs;
     await this.settle();
     for (;;) {
       let next: Timer | undefined;

@@ -68,6 +68,10 @@ export class MemoryBackend extends Backend {
     return this.#connected ? super.farewellMs : 0;
   }
 
+  override get skipsMs(): number {
+    return this.#memory.clock.leftMs;
+  }
+
   override get currentRevision(): number | undefined {
     return this.#connected ? this.#memory.machine.model.revision : undefined;
   }

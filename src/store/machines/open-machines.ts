@@ -94,7 +94,7 @@ export class OpenMachines {
   constructor(core: Core) {
     this.#core = core;
     this.#warning = new MemoryWarning(core.logger);
-    this.#tasks = new LiveTasks(core.clock);
+    this.#tasks = new LiveTasks(core.client.backend);
     core.work.keepersOf = (work) =>
       [...this.byName.values()].filter(({ follower }) =>
         follower.latest?.copy.results.heldBy(work),

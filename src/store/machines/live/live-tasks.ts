@@ -3,6 +3,7 @@
 import type { Cancel } from '../../../ports/callbacks.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import { endOfTurn, nextSlice } from '../../../ports/sleep.ts';
+import type { Backend } from '../../backends/backend.ts';
 import { handlerContext } from '../../runtime/handler-context.ts';
 
 export interface LiveTask {
@@ -16,6 +17,7 @@ const slice = { ms: 0.1, tasks: 256 };
 const overdueMs = 100;
 
 export class LiveTasks {
+  readonly #backend: Pick<Backend, 'skipsMs'>;
   readonly #clock: Clock;
   #due: LiveTask[] = [];
   /** Reversed, and older than those that are due. */
@@ -23,8 +25,9 @@ export class LiveTasks {
   #takenMs = 0;
   #isRunning = false;
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
+  constructor(backend: Pick<Backend, 'clock' | 'skipsMs'>) {
+    this.#backend = backend;
+    this.#clock = backend.clock;
   }
 
   add(task: LiveTask): void {
@@ -39,7 +42,9 @@ export class LiveTasks {
   every(intervalMs: number, callback: () => void): Cancel {
     let cancel: Cancel;
     const arm = (): void => {
-      cancel = this.#clock.after(intervalMs, () => {
+      // A test that skips months would otherwise spend minutes here.
+      const delayMs = Math.max(intervalMs, Math.floor(this.#backend.skipsMs / 100));
+      cancel = this.#clock.after(delayMs, () => {
         arm();
         callback();
       });
