@@ -36,6 +36,7 @@ export class KeyCounts {
   #storage: StoreEditor;
   #buckets: Bucket[] = [];
   #unsaved = new Set<Bucket>();
+  readonly #deferred = new Set<Bucket>();
   #removed: Bucket[] = [];
   #total = 0;
   /** The start keys of the buckets that may have stopped being sparse. */
@@ -83,8 +84,11 @@ export class KeyCounts {
     if (bucket.count > bucket.splitAbove) this.#split(at);
   }
 
-  /** Stops counting a deleted key, whose tombstone must already be in the index. */
-  removed(key: Uint8Array): void {
+  /**
+   * Stops counting a deleted key, whose tombstone must already be in the index.
+   * @param defers leaves a recount to {@link recountDeferred}, since the next deletions may empty the bucket
+   */
+  removed(key: Uint8Array, defers = false): void {
     const at = this.find(key);
     const bucket = this.#buckets[at]!;
     assert(bucket.count > 0, 'a key that was not counted was deleted');
@@ -92,11 +96,20 @@ export class KeyCounts {
     this.#total--;
     bucket.splitAbove = Math.min(bucket.splitAbove, Math.max(bucketKeysMax, 2 * bucket.count));
     unlistKey(bucket, key);
-    if (bucket.count > 0 || at === 0) return this.#addTombstones(at, 1);
+    if (bucket.count > 0 || at === 0) return this.#addTombstones(at, 1, defers);
     this.#buckets.splice(at, 1);
     this.#unsaved.delete(bucket);
     this.#removed.push(bucket);
-    this.#addTombstones(at - 1, bucket.tombstones + 1);
+    this.#addTombstones(at - 1, bucket.tombstones + 1, defers);
+  }
+
+  recountDeferred(): void {
+    if (this.#deferred.size === 0) return;
+    for (const bucket of this.#deferred) {
+      const at = this.find(bytesOf(bucket.from));
+      if (this.#buckets[at] === bucket) recount(this.#storage, this.boundsOf(at), bucket);
+    }
+    this.#deferred.clear();
   }
 
   /**
@@ -198,10 +211,12 @@ export class KeyCounts {
     };
   }
 
-  #addTombstones(at: number, count: number): void {
+  #addTombstones(at: number, count: number, defers: boolean): void {
     const bucket = this.#buckets[at]!;
     this.#unsaved.add(bucket);
-    if (addTombstones(bucket, count)) recount(this.#storage, this.boundsOf(at), bucket);
+    if (!addTombstones(bucket, count)) return;
+    if (defers) this.#deferred.add(bucket);
+    else recount(this.#storage, this.boundsOf(at), bucket);
   }
 
   /** Counts within one bucket, without a scan if the range covers all of it. */

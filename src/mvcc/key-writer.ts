@@ -108,11 +108,15 @@ export class KeyWriter {
     this.removeFound({ key, place: findPlace(this.#parts.storage, key)!, entry });
   }
 
-  /** Like {@link remove}, for a key that was just looked up. */
-  removeFound({ key, place, entry }: FoundKey): void {
-    this.#write(key, this.#parts.heads?.nameOf(key), nothing, deletedState, entry, place);
+  /**
+   * Like {@link remove}, for a key that was just looked up.
+   * @param isBulk the key is one of many that go cold, so it gets no head. Call `recountDeferred` after them.
+   */
+  removeFound({ key, place, entry }: FoundKey, isBulk = false): void {
+    const name = isBulk ? undefined : this.#parts.heads?.nameOf(key);
+    this.#write(key, name, nothing, deletedState, entry, place);
     if (entry.lease !== 0n) this.#parts.leases.detach(entry.lease, place);
-    this.#parts.counts.removed(key);
+    this.#parts.counts.removed(key, isBulk);
   }
 
   /** @param name of the key's head, if it may have one */

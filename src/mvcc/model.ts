@@ -20,13 +20,14 @@ import type { LayeredStore } from '../storage/layered-store.ts';
 import { checkRequest, consumesSpace, transactionOperationsMax } from './check-request.ts';
 import type { KvCommand, KvOutcome } from './command.ts';
 import { Compaction } from './compaction.ts';
+import { type DirectChange, findKey, writeChanges } from './direct-changes.ts';
 import { KeyHashing } from './hash-kv.ts';
 import { type HistoryPart, type HistoryRequest, readHistory } from './history.ts';
 import { entryOf } from './key-change.ts';
 import { type KeyHistoryPart, type KeyHistoryRequest, readKeyHistory } from './key-history.ts';
 import { scanIndex } from './key-index.ts';
 import { defaultPageLimits, type PageLimits } from './key-pages.ts';
-import { KeyWriter } from './key-writer.ts';
+import { type FoundKey, KeyWriter } from './key-writer.ts';
 import type { Lease } from './leases.ts';
 import { LongRange, longCount, longRangeKeysMin } from './long-range.ts';
 import { LongTransaction, longRanges } from './long-transaction.ts';
@@ -48,7 +49,6 @@ import { type IndexEntry, isLive } from './record.ts';
 import { checkRepeatedReads } from './repeated-reads.ts';
 import type {
   CompactRequest,
-  KeyChange,
   KeyEvents,
   KeyValue,
   LeaseGrantRequest,
@@ -239,6 +239,11 @@ export class Model {
     return entry?.deleted === false ? entry : undefined;
   }
 
+  /** A key that exists, in the form in which {@link Model.change} deletes it without another lookup. */
+  find(key: Uint8Array): FoundKey | undefined {
+    return findKey(this.#parts, key);
+  }
+
   /** The current state of one key. */
   get(key: Uint8Array): KeyValue | undefined {
     return valueAt(this.#storage, key, this.revision);
@@ -272,18 +277,10 @@ export class Model {
   }
 
   /** Writes at one revision, without etcd's limits or alarms: `quorate/store` enforces its own. */
-  change(changes: readonly KeyChange[]): KeyEvents {
-    const writer = new KeyWriter(this.#parts);
-    for (const change of changes) {
-      if (change.value !== undefined)
-        writer.put(change.key, change.value, change.lease, change.createRevision);
-      else
-        for (const found of liveEntries(this.#parts, change.key, change.rangeEnd))
-          writer.removeFound(found);
-    }
-    writer.finish();
+  change(changes: readonly DirectChange[]): KeyEvents {
+    const events = writeChanges(this.#parts, changes);
     this.#storage.commit();
-    return writer.events;
+    return events;
   }
 
   /** Advances to a new revision without changing any key, and returns it. */

@@ -5,7 +5,7 @@
 import { latin1 } from '../base/latin1.ts';
 import { type ByteString, toBytes } from './byte-string.ts';
 import { formatKey } from './record-keys.ts';
-import { type Timer, timerKinds } from './records/timers.ts';
+import { type Timer, type TimerKind, timerKinds } from './records/timers.ts';
 import type { NativeView, View } from './view.ts';
 
 interface Expiry {
@@ -16,6 +16,8 @@ interface Expiry {
    */
   revision: number;
   timerMs?: number | undefined;
+  /** The `revision` when the timer was set, if the timer holds it too. */
+  timerOf?: number | undefined;
   /**
    * For a long key: the number of a record that stores the key. The timer holds this number
    * instead.
@@ -51,7 +53,12 @@ export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): voi
     });
   expiry.endsMs = endsMs;
   expiry.revision = view.revision + 1;
-  if (expiry.timerMs !== undefined && expiry.timerMs > endsMs) disarm(view, expiry, key);
+  // A timer may be early only for a later revision than its own.
+  if (
+    expiry.timerMs !== undefined &&
+    (expiry.timerMs > endsMs || expiry.timerOf === expiry.revision)
+  )
+    disarm(view, expiry, key);
   arm(view, expiry, key);
 }
 
@@ -113,6 +120,7 @@ export function moveTimers(view: NativeView): void {
 /** Undefined for any other timer. */
 export function keyOfTimer(view: NativeView, { kind, subject }: Timer): ByteString | undefined {
   if (kind === timerKinds.longKey) return aliasedKey(view, subject);
+  if (kind === timerKinds.keyRevision) return subject.slice(subject.indexOf('/') + 1);
   return kind === timerKinds.key ? subject : undefined;
 }
 
@@ -127,12 +135,22 @@ export function onKeyTimer(view: NativeView, key: ByteString): void {
   remove(view, expiry, key);
 }
 
+/** Most keys are unchanged since their timer was set. Those are removed without reading their record. */
+export function onKeyRevisionTimer(view: NativeView, subject: ByteString): void {
+  const key = subject.slice(subject.indexOf('/') + 1);
+  if (!view.deleteIfAt(key, Number.parseInt(subject, 10))) return onKeyTimer(view, key);
+  view.charge(key.length);
+  view.records.drop(`#ttl/${key}`);
+}
+
 export function onLongKeyTimer(view: NativeView, alias: string): void {
   onKeyTimer(view, aliasedKey(view, alias));
 }
 
 function arm(view: NativeView, expiry: Expiry, key: ByteString): void {
+  if (expiry.timerMs !== undefined) return;
   const timers = view.has('key-timers') ? view.keyTimers : view.timers;
+  if (timers === view.keyTimers && expiry.alias === undefined) expiry.timerOf = expiry.revision;
   timers.arm(expiry, expiry.endsMs, kindOf(expiry), subjectOf(expiry, key));
 }
 
@@ -158,5 +176,13 @@ function remove({ records }: NativeView, { alias }: Expiry, key: ByteString): vo
 const aliasKey = (alias: number | string): ByteString => `#alias/${alias}`;
 const aliasedKey = ({ records }: NativeView, alias: string): ByteString =>
   latin1(records.body(aliasKey(alias))!);
-const kindOf = ({ alias }: Expiry) => (alias === undefined ? timerKinds.key : timerKinds.longKey);
-const subjectOf = ({ alias }: Expiry, key: ByteString) => (alias === undefined ? key : `${alias}`);
+
+function kindOf({ alias, timerOf }: Expiry): TimerKind {
+  if (alias !== undefined) return timerKinds.longKey;
+  return timerOf === undefined ? timerKinds.key : timerKinds.keyRevision;
+}
+
+function subjectOf({ alias, timerOf }: Expiry, key: ByteString): ByteString {
+  if (alias !== undefined) return `${alias}`;
+  return timerOf === undefined ? key : `${timerOf}/${key}`;
+}

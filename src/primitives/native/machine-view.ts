@@ -6,8 +6,9 @@ import { type Features, noFeatures } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { Access } from '../../mvcc/auth-access.ts';
 import type { AuthIdentity, AuthRules } from '../../mvcc/auth-rules.ts';
+import type { DirectChange } from '../../mvcc/direct-changes.ts';
 import type { Model } from '../../mvcc/model.ts';
-import type { KeyChange, KeyEvents, KeyValue } from '../../mvcc/request.ts';
+import type { KeyEvents, KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, endOf, toBytes } from '../byte-string.ts';
 import type { Downtime } from '../downtime.ts';
 import { setExpiry } from '../key-expiry.ts';
@@ -65,7 +66,7 @@ export class MachineView implements NativeView {
    */
   readonly scans = new Map<ByteString, number>();
   readonly #state: KeyState;
-  #changes: KeyChange[] = [];
+  #changes: DirectChange[] = [];
   /** The keys of `#changes`; undefined if one of them is a range. */
   #written: ByteString[] | undefined = [];
   /**
@@ -196,6 +197,14 @@ export class MachineView implements NativeView {
     this.#written = undefined;
     this.charge(rangeScanBytes);
     this.promote(this.locks.within([[key, end]]));
+  }
+
+  deleteIfAt(key: ByteString, revision: number): boolean {
+    const found = this.#state.model.find(toBytes(key));
+    if (found?.entry.latest.main !== revision) return false;
+    this.#changes.push(found);
+    this.#writing(key);
+    return true;
   }
 
   record(key: ByteString): unknown {

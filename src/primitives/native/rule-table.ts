@@ -9,7 +9,7 @@ import { allFeatures, type Features } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';
 import { addToCounter, freeCounters, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
-import { onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
+import { onKeyRevisionTimer, onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
 import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
@@ -114,6 +114,7 @@ export const timerHandlers: Readonly<
 > = {
   [timerKinds.key]: onKeyTimer,
   [timerKinds.longKey]: onLongKeyTimer,
+  [timerKinds.keyRevision]: onKeyRevisionTimer,
   [timerKinds.limit]: onLimitTimer,
   [timerKinds.item]: onItemTimer,
   [timerKinds.dueItem]: (view, subject) => onItemTimer(view, subject.slice(sortableLength)),

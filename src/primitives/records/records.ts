@@ -162,6 +162,13 @@ export class Records {
     this.set(key, undefined);
   }
 
+  /** Like {@link Records.delete}, for a record that is not read again soon. It stays out of the cache. */
+  drop(key: ByteString): void {
+    if (this.#cached(key) !== undefined) return this.delete(key);
+    this.changes++;
+    writeRow(this.#storage, key, undefined);
+  }
+
   /** Hints that a cached record, or its absence, is not needed again soon. `set` undoes that. */
   markCold(key: ByteString): void {
     const cold = this.#cold;

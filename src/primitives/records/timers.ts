@@ -7,6 +7,7 @@ import { SortedSet } from './sorted-set.ts';
 export const timerKinds = {
   key: 'k',
   longKey: 'K',
+  keyRevision: 'r',
   limit: 'l',
   item: 'i',
   dueItem: 'd',
