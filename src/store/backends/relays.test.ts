@@ -5,7 +5,7 @@ import { SwitchingBackend } from './switching-backend.ts';
 import { ProxyBackend } from './thread/backend-calls.ts';
 
 /** These concern the virtual clock of `memoryStore()`, which nothing relays. */
-const manualClock = ['expectIo', 'checkConnected'];
+const manualClock = ['expectIo', 'skipsMs', 'checkConnected'];
 /** A member that is in another thread or process has no object here, and is neither etcd nor a client. */
 const ofOtherKinds = ['served', 'currentRevision', 'alarm', 'clusterStatus'];
 /** The thread and the shared directory each give a `ProxyBackend` their own lifecycle. */
