@@ -204,6 +204,18 @@ test('a directory must be of the latest cluster', async (rig) => {
   expect(await restoredIndex(rig)).toBe(8);
 });
 
+test('a copy of an earlier state counts the later restores, so its fencing tokens pass theirs', async (rig) => {
+  const bucket = new MemoryBucket();
+  const into = new RecordRepository(new BucketAccess({ bucket, location: 'C' }, rig.ports));
+  await backUp(rig);
+  const formerArchives = [{ id: recordOf().archive, restores: 1, replacedMs: startMs + 1 }];
+  await rig.pass(10);
+  await backUp(rig, 'later');
+  rig.store({ archive: 'later', restores: 3, formerArchives });
+  await (await planCopy(initOf(rig, { atMs: startMs }), into)).apply();
+  expect(into.latest).toMatchObject({ restores: 3, recovery: { restores: 0 } });
+});
+
 cases<[Partial<ClusterRecord>, number | undefined, string]>(
   'copies %s into an empty bucket',
   {

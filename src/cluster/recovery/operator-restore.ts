@@ -128,7 +128,9 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
  */
 export async function planCopy(init: RestoreInit, into: RecordRepository): Promise<RestorePlan> {
   const { record } = await readRecord(init, true);
-  const { state, damage } = (init.force ? await intactBackup(init, record, []) : undefined) ?? {
+  const { state, damage, recovery } = (init.force
+    ? await intactBackup(init, record, [])
+    : undefined) ?? {
     ...(await requireBackup(init, record)),
     damage: undefined,
   };
@@ -152,6 +154,8 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
     const first = {
       ...firstRecord(access.randomId(), 0, archive.id),
       isUpgraded,
+      // The copy may replace the source, so its fencing tokens must pass those of later restores.
+      restores: record.restores - recovery.restores,
       ...fieldsOf(marksOf(record)),
     };
     const formerArchives = leftovers.map((id) => ({ id, restores: 0, replacedMs: 0 }));

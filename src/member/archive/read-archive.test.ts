@@ -137,6 +137,22 @@ test('a point in time includes the writes up to it, and needs the log for 10 s m
   await fails(stateAt(rig, 10_000), 'backup-damaged');
 });
 
+test('an earlier state lacks a later switch of formats, although no write lies between', async (rig) => {
+  const { fake, flush } = await filled(rig);
+  await rig.pass(10_000);
+  fake.group.write(1, 'features');
+  await flush();
+  expect(await stateAt(rig, 35_000)).toEqual([8, 5, 30_000]);
+  expect(await stateAt(rig, 45_000)).toEqual([9, 5, 30_000]);
+  // These share a segment that was uploaded after the time.
+  await rig.pass(10_000);
+  fake.group.write(1, 'features');
+  fake.group.write();
+  await rig.pass(10_000);
+  await flush();
+  expect(await stateAt(rig, 55_000)).toEqual([11, 5, 50_000]);
+});
+
 test('it needs no more log once every group has passed it', async (rig) => {
   const { fake, other, flush } = await filled(rig);
   for (const group of [other, fake.group]) {

@@ -167,6 +167,7 @@ export async function scan(
 ): Promise<RestorePlan> {
   const ends = snapshotEnds(snapshot);
   const isOver = ends.map(() => false);
+  const lastRead = ends.map(({ index }) => index);
   let sequence = snapshot.from - 1;
   for await (const segment of endsAtGap ? untilGap(log) : log.segments()) {
     sequence = segment.sequence;
@@ -176,13 +177,16 @@ export async function scan(
     for (const [at, group] of snapshot.groups.entries()) {
       if (isOver[at]) continue;
       const end = ends[at]!;
-      for (const entry of log.entries(segment, group, end.index)) {
-        const timeMs = commandTimeMs(entry) ?? 0;
-        isOver[at] = timeMs > atMs;
+      for (const entry of log.entries(segment, group, lastRead[at]!)) {
+        const timeMs = commandTimeMs(entry);
+        isOver[at] = timeMs !== undefined && timeMs > atMs;
         if (isOver[at]) break;
+        lastRead[at] = entry.index;
+        // Without a time, it may be a later switch to new formats, unless a command in time follows it.
+        if (timeMs === undefined && segment.completeMs > atMs) continue;
         end.index = entry.index;
         end.term = entry.term;
-        end.changedMs = Math.max(end.changedMs, timeMs);
+        end.changedMs = Math.max(end.changedMs, timeMs ?? 0);
       }
     }
     if (segment.completeMs > atMs + applyDelayMsMax) break;
