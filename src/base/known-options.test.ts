@@ -108,6 +108,20 @@ it('leaves no property for an absent option, which would replace a default', () 
   expect(readOptions(given, known)).toStrictEqual({ force: false });
 });
 
+it('keeps inherited options in its copy, also private and frozen ones', () => {
+  class Settings {
+    readonly #name = 'a';
+    readonly signal = undefined;
+    get name() {
+      return this.#name;
+    }
+  }
+  expect(readOptions(new Settings(), known).name).toBe('a');
+  const defaults = Object.freeze({ timeoutMs: '5', name: null, force: true });
+  const { timeoutMs, name, force } = readOptions(Object.create(defaults), known);
+  expect([timeoutMs, name, force]).toEqual([5, undefined, true]);
+});
+
 it('derives the kinds of settings from their defaults', () => {
   const settings = kindsOf({ isOn: true, inner: { count: 1 } });
   expect(readOptions({ inner: { count: '2' } }, settings)).toEqual({ inner: { count: 2 } });

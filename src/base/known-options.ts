@@ -6,7 +6,7 @@
 import type { CancelSignal } from './cancel-signal.ts';
 import { QuorateError } from './errors.ts';
 import { nearest } from './nearest.ts';
-import { has } from './prototypes.ts';
+import { getter, has } from './prototypes.ts';
 import { quotable } from './quoting.ts';
 
 /**
@@ -107,7 +107,7 @@ export function readOptions<Options>(given: Options, known: OptionTable, path?: 
     changes ??= {};
     changes[name] = read;
   }
-  return changes === undefined ? given : (changed(given, changes) as Options);
+  return changes === undefined ? given : (changed(given, changes, known) as Options);
 }
 
 /** @param kind an entry of a table */
@@ -121,13 +121,21 @@ export function readValue(name: string, value: unknown, kind: unknown): unknown 
 }
 
 /** An absent option leaves no property, so that spreading the result cannot erase a default. */
-function changed(given: Given, changes: Given): Given {
-  const copy: Given = Object.create(Object.getPrototypeOf(given));
+function changed(given: Given, changes: Given, known: OptionTable): Given {
+  const copy: Given = {};
   for (const name of Object.keys(given))
     if (!Object.hasOwn(changes, name)) copy[name] = given[name];
   for (const name of Object.keys(changes))
-    if (changes[name] !== undefined || has(copy, name)) copy[name] = changes[name];
-  return copy;
+    if (changes[name] !== undefined) copy[name] = changes[name];
+  const prototype = Object.getPrototypeOf(given);
+  if (prototype === Object.prototype) return copy;
+  // A class's getters may read private fields, which the copy lacks.
+  for (const name of Object.keys(known)) {
+    if (Object.hasOwn(copy, name) || !has(prototype ?? {}, name)) continue;
+    const read = () => (Object.hasOwn(changes, name) ? undefined : given[name]);
+    Object.defineProperty(copy, name, getter(read));
+  }
+  return Object.setPrototypeOf(copy, prototype);
 }
 
 /** A list, date, promise or signal in the place of options has no fields to reject, and would be ignored. */

@@ -58,7 +58,7 @@ export interface ConnectMembersOptions extends StoreOptions {
 const connectOptionNames: NamesOf<ConnectStoreOptions> = {
   ...storeOptionNames,
   endpoints: true,
-  name: 'text',
+  name: 'id',
   tls: credentialNames,
   user: userNames,
   allowInsecure: 'boolean',
@@ -92,7 +92,7 @@ export function connectStoreOn(
 const connectMembersOptionNames: NamesOf<ConnectMembersOptions> = {
   ...storeOptionNames,
   client: 'object',
-  name: 'text',
+  name: 'id',
   logger: 'logger',
 };
 
