@@ -2,7 +2,7 @@
  * Expiring values for caches and sessions. Expired values are never returned, and the cluster
  * deletes them later in batches.
  */
-import { json } from '../store/keys/formats.ts';
+import { uncheckedJson } from '../store/keys/formats.ts';
 import type { Keyspace } from '../store/keys/keyspace.ts';
 import type { CallOptions } from '../store/runtime/options.ts';
 import type { Store } from '../store/store.ts';
@@ -24,7 +24,7 @@ export class TtlMap<Value> {
   constructor(store: Store, prefix: string, call: CallOptions) {
     this.#call = call;
     this.#store = store;
-    this.#kept = store.keyspace(prefix, json<Kept<Value>>());
+    this.#kept = store.keyspace(prefix, uncheckedJson<Kept<Value>>());
   }
 
   async get(key: string): Promise<Value | undefined> {

@@ -25,7 +25,7 @@ import {
   reset,
 } from './counters/limit.ts';
 import type { QueueOptions } from './items/options.ts';
-import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
+import { type FormatLike, type Json, json, text } from './keys/formats.ts';
 import type { Jsonified } from './keys/jsonified.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
@@ -415,9 +415,20 @@ export class Store extends Keyspace<string> {
    */
   sharedCache<Value = Json, Given = Value>(
     name: string,
-    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    format: FormatLike<Value, Given>,
+    options?: SharedCacheOptions,
+  ): SharedCache<Value, Given>;
+  /** A cache that all replicas share, with the format `json()`. */
+  sharedCache<Value = Json, Given = Value>(
+    name: string,
+    format?: FormatLike<Value, Given>,
+    options?: SharedCacheOptions,
+  ): SharedCache<Jsonified<Value>, Given>;
+  sharedCache(
+    name: string,
+    format: FormatLike<unknown> = json<unknown>(),
     options: SharedCacheOptions = {},
-  ): SharedCache<Value, Given> {
+  ): unknown {
     return new SharedCache(this.#core, name, format, options);
   }
 
@@ -438,8 +449,14 @@ export class Store extends Keyspace<string> {
    */
   channel<Value = Json, Given = Value>(
     name: string,
-    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
-  ): Channel<Value, Given> {
+    format: FormatLike<Value, Given>,
+  ): Channel<Value, Given>;
+  /** Pub/sub without storage, with the format `json()`. */
+  channel<Value = Json, Given = Value>(
+    name: string,
+    format?: FormatLike<Value, Given>,
+  ): Channel<Jsonified<Value>, Given>;
+  channel(name: string, format: FormatLike<unknown> = json<unknown>()): unknown {
     return new Channel(this.#core, name, format);
   }
 
@@ -461,9 +478,20 @@ export class Store extends Keyspace<string> {
    */
   queue<Value = Json, Given = Value>(
     name: string,
-    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    format: FormatLike<Value, Given>,
+    options?: QueueOptions,
+  ): Queue<Value, Given>;
+  /** A job queue, with the format `json()`. */
+  queue<Value = Json, Given = Value>(
+    name: string,
+    format?: FormatLike<Value, Given>,
+    options?: QueueOptions,
+  ): Queue<Jsonified<Value>, Given>;
+  queue(
+    name: string,
+    format: FormatLike<unknown> = json<unknown>(),
     options: QueueOptions = {},
-  ): Queue<Value, Given> {
+  ): unknown {
     return new Queue(this.#core, name, format, options);
   }
 
@@ -474,9 +502,20 @@ export class Store extends Keyspace<string> {
    */
   workflow<Value = Json, Result = unknown, Events = AnyEvents, Given = Value>(
     name: string,
-    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    format: FormatLike<Value, Given>,
+    options?: WorkflowOptions,
+  ): Workflow<Value, Result, Events, Given>;
+  /** A durable workflow, with the format `json()`. */
+  workflow<Value = Json, Result = unknown, Events = AnyEvents, Given = Value>(
+    name: string,
+    format?: FormatLike<Value, Given>,
+    options?: WorkflowOptions,
+  ): Workflow<Jsonified<Value>, Result, Events, Given>;
+  workflow(
+    name: string,
+    format: FormatLike<unknown> = json<unknown>(),
     options: WorkflowOptions = {},
-  ): Workflow<Value, Result, Events, Given> {
+  ): unknown {
     return new Workflow(this.#core, name, format, options);
   }
 
@@ -503,9 +542,20 @@ export class Store extends Keyspace<string> {
    */
   topic<Value = Json, Given = Value>(
     name: string,
-    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    format: FormatLike<Value, Given>,
+    options?: TopicOptions,
+  ): Topic<Value, Given>;
+  /** A pub/sub topic, with the format `json()`. */
+  topic<Value = Json, Given = Value>(
+    name: string,
+    format?: FormatLike<Value, Given>,
+    options?: TopicOptions,
+  ): Topic<Jsonified<Value>, Given>;
+  topic(
+    name: string,
+    format: FormatLike<unknown> = json<unknown>(),
     options: TopicOptions = {},
-  ): Topic<Value, Given> {
+  ): unknown {
     return new Topic(this.#core, name, format, options);
   }
 

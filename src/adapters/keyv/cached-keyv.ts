@@ -1,6 +1,6 @@
 /** Keyv's entries in a shared cache. Each has tags for its prefix and namespace, which is how they are cleared. */
 import { wrongValue } from '../../base/known-options.ts';
-import { json } from '../../store/keys/formats.ts';
+import { uncheckedJson } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 
@@ -13,7 +13,7 @@ export class CachedKeyv {
   constructor(cache: SharedCache<unknown, never>, prefix: string, call: CallOptions) {
     if (typeof cache?.withFormat !== 'function')
       throw wrongValue('cache', cache, 'a result of store.sharedCache()');
-    this.#cache = cache.withFormat(json<{ value?: unknown }>());
+    this.#cache = cache.withFormat(uncheckedJson<{ value?: unknown }>());
     this.#prefix = prefix;
     this.#call = call;
   }

@@ -4,14 +4,15 @@ import { withoutByteOrderMark } from '../../base/byte-order-mark.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
+import { readOptions } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { parseQuietly, quotable, shortened } from '../../base/quoting.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { strictText } from '../backends/key-layout.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
+import { findLoss } from './json-losses.ts';
 import type { Json, Jsonified } from './jsonified.ts';
-import { warnAboutLostCollections } from './lost-collections.ts';
 import { ownBytes } from './own-bytes.ts';
 
 /** Encodes and decodes values. Both methods may throw or return a promise. */
@@ -57,13 +58,9 @@ export const bytes: Format<Uint8Array> = {
   decode: (value) => new Uint8Array(value),
 };
 
-/** Stores values as JSON. The type that is read says what JSON returns: a `Date` becomes a string. */
-export function json<Value = Json>(options: {
-  readonly strict: true;
-}): Format<Jsonified<Value>, Value>;
 /**
- * Stores values as JSON without validating them. Use a schema instead to check the type at run
- * time. If the type has values that JSON changes, such as a `Date`, pass `{ strict: true }`.
+ * Stores values as JSON. Use a schema instead to check their type at run time. A `Date` is read as a
+ * string. A value that JSON would empty, such as a `Map`, a `Buffer` or `NaN`, throws `unsupported-value`.
  *
  * @example
  * ```ts
@@ -73,10 +70,19 @@ export function json<Value = Json>(options: {
  * await users.put('1', { name: 'Ada' });
  * ```
  */
-export function json<Value = Json>(): Format<Value>;
-/** The `strict` option only affects types, so the implementation ignores it. */
-export function json(): Format<unknown> {
-  return { encode: jsonBytes, decode: parseJson };
+export function json<Value = Json>(
+  options: {
+    /** Values are always checked. Default true. @hidden */
+    readonly strict?: true;
+  } = {},
+): Format<Jsonified<Value>, Value> {
+  readOptions(options, { strict: [true] });
+  return { encode: checkedJsonBytes, decode: parseJson as (bytes: Uint8Array) => Jsonified<Value> };
+}
+
+/** For adapters, whose libraries promise what `JSON.stringify` does. */
+export function uncheckedJson<Value>(): Format<Value> {
+  return { encode: jsonBytes, decode: parseJson as (bytes: Uint8Array) => Value };
 }
 
 /** Returns a format as is, or wraps a schema so that it validates on every write and read. */
@@ -93,9 +99,11 @@ export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<V
     encode(given) {
       const result = checked(schema, given);
       // Store the input, not the schema's output, because the schema transforms it again on read.
-      return result instanceof Promise
-        ? result.then(() => readableJson(schema, given))
-        : readableJson(schema, given);
+      if (!(result instanceof Promise)) return readableJson(schema, checkedJsonText(given));
+      // Throw at once: a handler's `writes` would otherwise fail only after its work is done.
+      result.catch(() => {});
+      const json = checkedJsonText(given);
+      return result.then(() => readableJson(schema, json));
     },
     decode: (value) => checked(schema, parseJson(value)),
   };
@@ -109,9 +117,8 @@ function parseJson(bytes: Uint8Array): unknown {
 /** Rejects a value that the schema would not accept when it is read back, such as a Date. */
 function readableJson(
   schema: StandardSchema<unknown, unknown>,
-  given: unknown,
+  json: string,
 ): Uint8Array | Promise<Uint8Array> {
-  const json = jsonText(given);
   const reject = (cause: unknown): never => {
     const message = `the value no longer matches its schema after conversion to JSON, so it could not be read back: use strings for dates, or a schema that coerces them (${Object(cause).message})`;
     throw new QuorateError('unsupported-value', message, { cause });
@@ -132,7 +139,12 @@ export function encodeValue<Given>(
   value: Given,
 ): Uint8Array | Promise<Uint8Array> {
   const result = format.encode(value);
-  if (format.encode === textBytes || format.encode === jsonBytes) return result;
+  if (
+    format.encode === textBytes ||
+    format.encode === checkedJsonBytes ||
+    format.encode === jsonBytes
+  )
+    return result;
   const isAsync = !ArrayBuffer.isView(result) && has(Object(result), 'then');
   return isAsync ? Promise.resolve(result).then(asBytes) : ownBytes(result);
 }
@@ -168,6 +180,7 @@ export function encodeForCall<Given>(
 ): Uint8Array | Promise<Uint8Array> {
   if (cluster.mode !== 'native') return encodeValue(format, value);
   if (format.encode === textBytes) return slab.text(checkedText(value));
+  if (format.encode === checkedJsonBytes) return slab.text(checkedJsonText(value));
   return format.encode === jsonBytes ? slab.text(jsonText(value)) : encodeValue(format, value);
 }
 
@@ -224,6 +237,21 @@ function invalidValue(key: string, cause: unknown, fields: object): QuorateError
   return new QuorateError('invalid-input', message, { cause, details });
 }
 
+/** Like {@link jsonBytes}, but rejects a value that JSON would empty. */
+export function checkedJsonBytes(value: unknown): Uint8Array {
+  return encoder.encode(checkedJsonText(value));
+}
+
+/** Like {@link jsonText}, but rejects a value that JSON would empty. */
+export function checkedJsonText(value: unknown): string {
+  const written = jsonText(value);
+  const loss = findLoss(value);
+  if (loss === undefined) return written;
+  const path = `value${loss.path}`;
+  const message = `${shortened(path, quotedMax)} is ${loss.what}, which JSON cannot hold: pass ${loss.remedy}`;
+  throw new QuorateError('unsupported-value', message, { details: { path } });
+}
+
 /** @throws QuorateError `unsupported-value` */
 export function jsonBytes(value: unknown): Uint8Array {
   return encoder.encode(jsonText(value));
@@ -238,10 +266,7 @@ export function jsonText(value: unknown): string {
   } catch (error) {
     cause = error;
   }
-  if (written !== undefined) {
-    warnAboutLostCollections(value, written);
-    return written;
-  }
+  if (written !== undefined) return written;
   throw new QuorateError(
     'unsupported-value',
     `cannot store this ${typeof value} as JSON${cause instanceof Error ? `: ${cause.message}` : ''}`,

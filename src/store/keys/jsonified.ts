@@ -15,7 +15,7 @@ type Element<Value> = Value extends NotJson ? null : Jsonified<Value>;
 /** The type of a value after a round trip through JSON: a `Date` becomes a string, and methods are gone. */
 export type Jsonified<Value> = unknown extends Value
   ? Value
-  : Value extends Json
+  : Value extends Json | undefined
     ? Value
     : Value extends { toJSON(): infer Converted }
       ? Jsonified<Converted>

@@ -12,7 +12,7 @@ import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
 import { hasCode, withOutcome } from '../backends/calls/failures.ts';
 import { namedKey, strictText } from '../backends/key-layout.ts';
-import { jsonBytes } from '../keys/formats.ts';
+import { checkedJsonBytes } from '../keys/formats.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
@@ -154,7 +154,7 @@ async function attempt(
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {
-    const bytes = jsonBytes(done);
+    const bytes = checkedJsonBytes(done);
     const completion = {
       puts: [[key, bytes]] as const,
       revision: 0,
@@ -166,7 +166,7 @@ async function attempt(
     return parseJson(strictText(bytes)) as Done;
   };
   try {
-    if (typeof value === 'function' || typeof value === 'symbol') jsonBytes(value);
+    if (typeof value === 'function' || typeof value === 'symbol') checkedJsonBytes(value);
     return await record({ value, ...stamp });
   } catch (error) {
     if (!hasCode(error, 'unsupported-value') && !hasCode(error, 'request-too-large')) throw error;

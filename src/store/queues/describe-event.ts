@@ -4,7 +4,7 @@ import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import { stepResultSizeMax } from '../../primitives/workflow/journal.ts';
 import { escaped, wireName } from '../backends/key-layout.ts';
 import { idText, ifGiven, nameOf } from '../items/options.ts';
-import { jsonText } from '../keys/formats.ts';
+import { checkedJsonText } from '../keys/formats.ts';
 import type { EventOptions } from '../keys/write-buffer.ts';
 
 /** @throws QuorateError `invalid-name`, `unsupported-value`, `step-limit` */
@@ -14,7 +14,7 @@ export function describeEvent(
   options: EventOptions,
 ): ItemEvent {
   escaped(name);
-  const value = jsonText(event);
+  const value = checkedJsonText(event);
   if (value.length > stepResultSizeMax) {
     throw new QuorateError(
       'step-limit',

@@ -8,7 +8,7 @@ import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { jsonText } from '../keys/formats.ts';
+import { checkedJsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Work } from '../runtime/work.ts';
@@ -125,7 +125,7 @@ export function resultOf(
 ): string | undefined {
   if (value === undefined) return undefined;
   try {
-    const result = jsonText(value);
+    const result = checkedJsonText(value);
     return result.length <= resultLengthMax ? result : resultNotKept;
   } catch (err) {
     core.logger.debug({ ...fields, err }, 'the result of a queue item is not JSON');

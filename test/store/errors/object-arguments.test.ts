@@ -1,19 +1,14 @@
 /** Fields, values and loggers that ported programs pass. */
 
-import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { forgetWarnings } from '../../../src/base/warnings.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { connectStore, memoryStore, type TextLogger } from '../../../src/store.ts';
 import { rejects } from '../support/rig.ts';
 
-beforeEach(forgetWarnings);
-
 function open(options: { logger?: TextLogger } = {}) {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   const store = memoryStore(options);
-  onTestFinished(() => store.close().finally(() => spy.mockRestore()));
-  return { store, warnings: () => spy.mock.calls.map(([text]) => String(text)) };
+  onTestFinished(() => store.close());
+  return { store };
 }
-const containing = (...texts: string[]) => texts.map((text) => expect.stringContaining(text));
 
 test('a TTL beside the value applies, unless the options have one', async () => {
   const { store } = open();
@@ -27,16 +22,6 @@ test('a TTL beside the value applies, unless the options have one', async () => 
     'v',
     undefined,
   ]);
-});
-
-test('a Map or Set that JSON empties warns once', async () => {
-  const { store, warnings } = open();
-  const queue = store.queue<unknown>('q');
-  await queue.push([{}, Object.assign(new Set([1]), { toJSON: () => [1] })]);
-  expect(warnings()).toEqual([]);
-  for (const value of [new Map([[1, 2]]), { a: [new Set([1])] }, new Set([2])])
-    await queue.push(value);
-  expect(warnings()).toEqual(containing('a Map', 'a Set'));
 });
 
 test.each([
@@ -62,7 +47,7 @@ test('a null logger selects the default', async () => {
   await store.close();
 });
 
-test('the search for a Map runs no getter again, and reads nothing that a proxy lacks', async () => {
+test('the search for a Map covers getters, and reads nothing that a proxy lacks', async () => {
   const get = vi.fn(() => ({}));
   const value = new Proxy(Object.defineProperty({}, 'a', { get, enumerable: true }), {
     get(target, name) {
@@ -70,8 +55,10 @@ test('the search for a Map runs no getter again, and reads nothing that a proxy 
       return Reflect.get(target, name);
     },
   });
-  await open().store.queue<unknown>('q').push(value);
-  expect(get).toHaveBeenCalledOnce();
+  const queue = open().store.queue<unknown>('q');
+  await queue.push(value);
+  get.mockReturnValue(new Map());
+  await rejects(queue.push(value), 'unsupported-value', 'value.a is a Map');
 });
 
 test.each([true, false, { log() {} }])('rejects the logger %j', (logger) => {

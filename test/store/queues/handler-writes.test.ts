@@ -79,7 +79,7 @@ it('the TypeScript type of a JSON result is its serialized form (Date becomes st
   const work = () => ({ at: new Date(0) });
   const exact = await memoryStore().once('a', work);
   expectTypeOf(exact).toEqualTypeOf<{ at: string }>();
-  const dates = memoryStore().keyspace('', json<{ at: Date }>({ strict: true }));
+  const dates = memoryStore().keyspace('', json<{ at: Date }>());
   await dates.put('k', work());
   const read = await dates.get('k');
   expectTypeOf(read).toEqualTypeOf<{ at: string } | undefined>();
