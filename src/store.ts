@@ -102,6 +102,7 @@ export {
   type ItemRun,
   type Jsonified,
   PermanentError,
+  type StepResult,
   type StepRun,
 } from './store/items/item-run.ts';
 export type {

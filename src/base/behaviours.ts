@@ -85,6 +85,7 @@ export const oldBehaviours = {
 const behaviours = {
   'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
   'release-0.9': [
+    'exact-results',
     'kept-ids',
     'key-timers',
     'long-backoffs',

@@ -37,6 +37,8 @@ export interface Step extends StepRef {
   order?: number | undefined;
   /** The step's result, as JSON text. */
   result?: string | undefined;
+  /** The result with what JSON would empty, such as maps. Workers of 0.8 ignore it. */
+  exact?: string | undefined;
   /** JSON. The failure is final if the step has ended. */
   failure?: string | undefined;
   /** Attempts that failed or crashed. */
@@ -140,9 +142,9 @@ export function sizeOfRef({ name, branch }: StepRef): number {
 }
 
 export function sizeOfStep(step: Step): number {
-  const { result, failure, child, winner } = step;
+  const { result, exact, failure, child, winner } = step;
   const outcome = result ?? child?.completed?.result ?? winner;
-  return sizeOfRef(step) + (outcome?.length ?? 0) + (failure?.length ?? 0);
+  return sizeOfRef(step) + (outcome?.length ?? 0) + (exact?.length ?? 0) + (failure?.length ?? 0);
 }
 
 export const addSize = (sum: number, step: Step): number => sum + sizeOfStep(step);
@@ -170,7 +172,8 @@ export function abridged(steps: readonly Step[]): readonly Step[] {
     if (isKept) return step;
     const failure = step.failure && '{"name":"Error","message":"(left out)"}';
     const child = step.child && { queue: step.child.queue, id: step.child.id };
-    return { ...step, result: undefined, failure, child, isAbridged: true };
+    const { exact: _, ...rest } = step;
+    return { ...rest, result: undefined, failure, child, isAbridged: true };
   });
 }
 

@@ -26,9 +26,11 @@ import {
   endWait,
   eventOf,
   findStep,
+  hasRoom,
   type Journal,
   journalLimits,
   journalOf,
+  journalSizeMax,
   pageOut,
   stepsChannel,
   stepsOf,
@@ -74,6 +76,7 @@ const recordShape = is.object({
   /** How long a step took, or how long a sleep or wait lasts. */
   durationMs: is.optional(is.duration),
   result: is.optional(is.text),
+  exact: is.optional(is.text),
   changes: is.optional(changesShape),
   /** The `order` of the latest failed step that the handler had caught when it made this call. */
   caught: is.optional(is.count),
@@ -90,7 +93,8 @@ export const recordStep = rule({
   name: 'step',
   since: 'always',
   args: recordShape,
-  needs({ step, caught, supersedes, changes, rivals }) {
+  needs({ step, caught, supersedes, changes, rivals, exact }) {
+    if (exact !== undefined) return 'exact-results';
     const ofTraits = featureOfTraits(changes?.pushes);
     if (ofTraits !== undefined) return ofTraits;
     if (rivals !== undefined) return 'branches';
@@ -102,7 +106,8 @@ export const recordStep = rule({
     const { step, isRepeat } = record(view, args, blobs);
     if (isRepeat) return copyOf(step);
     // Omit a step's result from the response: the worker that sent it already has it.
-    return step.kind === 'step' ? { ...copyOf(step), result: undefined } : { ...step };
+    if (step.kind !== 'step') return { ...step };
+    return { ...copyOf(step), result: undefined, ...(step.exact && { exact: '' }) };
   },
 });
 
@@ -157,8 +162,16 @@ function record(
       startWait(layout, item, journal, known, args.supersedes);
     return { step: known, isRepeat: true };
   }
-  const size = (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : sizeOfRef(ref));
-  checkRoom(layout, item, known ? undefined : 'steps', size);
+  const plainSize =
+    (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : sizeOfRef(ref));
+  checkRoom(layout, item, known ? undefined : 'steps', plainSize);
+  // Steps often return large objects by accident. Those must leave room for the later steps.
+  const keepsExact =
+    args.exact &&
+    ref.kind === 'step' &&
+    hasRoom(layout, item, plainSize + args.exact.length + journalSizeMax / 2);
+  const exact = keepsExact ? args.exact : undefined;
+  const size = plainSize + (exact?.length ?? 0);
   view.requireSpace(true);
   applyChanges(view, args.changes, blobs, true);
   const journal = editJournal(layout, item, size);
@@ -172,6 +185,7 @@ function record(
     step.by = item.by && storedInstance(item.by);
     if (known === undefined) journal.steps.push(step);
     else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
+    if (exact !== undefined) step.exact = exact;
     endStep(journal, step, nowMs, result);
     clearSuspicion(layout, item);
     pageOut(layout, item, journal);

@@ -1,9 +1,9 @@
 /** The public types of a queue handler's second argument. */
-import type { Json, Jsonified } from '../keys/jsonified.ts';
+import type { Json, Jsonified, StepResult } from '../keys/jsonified.ts';
 import type { Writes } from '../keys/write-buffer.ts';
 import type { Run } from '../locks/once.ts';
 
-export type { Jsonified } from '../keys/jsonified.ts';
+export type { Jsonified, StepResult } from '../keys/jsonified.ts';
 
 /** What the callback of a durable step receives. */
 export interface StepRun {
@@ -45,13 +45,13 @@ export interface ItemRun extends Run {
    */
   postpone(delayMs: number): void;
   /**
-   * Runs `work` unless this step is already recorded, and returns its result as JSON keeps it. Steps are
+   * Runs `work` unless this step is already recorded, and returns its recorded result. Steps are
    * matched by name and occurrence; parallel steps need distinct names.
    */
   step<Result>(
     name: string,
     work: (step: StepRun) => Result | Promise<Result>,
-  ): Promise<Jsonified<Result>>;
+  ): Promise<StepResult<Result>>;
   /** Suspends the run. The handler later starts from the top, and recorded steps return at once. */
   sleep(name: string, durationMs: number): Promise<void>;
   /** Suspends the run until `queue.send()` delivers the event. Returns undefined after `timeoutMs`. */

@@ -34,3 +34,32 @@ export type Jsonified<Value> = unknown extends Value
                     >;
                   }
                 : undefined;
+
+/** The type of a step's result: like {@link Jsonified}, but maps, sets and bytes stay. */
+export type StepResult<Value> = unknown extends Value
+  ? Value
+  : Value extends Json | undefined | ArrayBufferView | ArrayBuffer
+    ? Value
+    : Value extends { toJSON(): infer Converted }
+      ? StepResult<Converted>
+      : Value extends NotJson
+        ? undefined
+        : Value extends ReadonlyMap<infer Key, infer Item>
+          ? Map<StepElement<Key>, StepElement<Item>>
+          : Value extends ReadonlySet<infer Item>
+            ? Set<StepElement<Item>>
+            : Value extends readonly unknown[]
+              ? { [Index in keyof Value]: StepElement<Value[Index]> }
+              : Value extends object
+                ? {
+                    [Name in keyof Value as Value[Name] extends NotJson ? never : Name]: StepResult<
+                      Value[Name]
+                    >;
+                  }
+                : Jsonified<Value>;
+
+type StepElement<Value> = Value extends NotJson
+  ? null
+  : Value extends bigint
+    ? Value
+    : StepResult<Value>;

@@ -3,7 +3,7 @@
 import { checkNumber } from '../../base/check-number.ts';
 import { readOptions } from '../../base/known-options.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
-import type { ItemRun, Jsonified, StepRun } from '../items/item-run.ts';
+import type { ItemRun, Jsonified, StepResult, StepRun } from '../items/item-run.ts';
 import { type QueueOptions, queueOptionNames, type SendOptions } from '../items/options.ts';
 import type { FormatLike, Json } from '../keys/formats.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
@@ -44,14 +44,14 @@ type EventOf<Events, Name extends keyof Events> = unknown extends Events[Name]
 export interface WorkflowRun<Events = AnyEvents, Given = unknown>
   extends Omit<ItemRun, 'step' | 'waitFor'> {
   /**
-   * Runs `work` unless this step is already recorded, and returns its result as JSON keeps it. If `work`
+   * Runs `work` unless this step is already recorded, and returns its recorded result. If `work`
    * throws, it is retried. Its final failure is recorded, and thrown on this and every later run.
    */
   step<Result>(
     name: string,
     work: (step: StepRun) => Result | Promise<Result>,
     options?: StepOptions,
-  ): Promise<Jsonified<Result>>;
+  ): Promise<StepResult<Result>>;
   /** Suspends the run until a date, which may be given as an ISO string or in milliseconds. */
   sleepUntil(name: string, date: Date | string | number): Promise<void>;
   /** Suspends the run until `send()` delivers the event. Returns undefined after `timeoutMs`. */

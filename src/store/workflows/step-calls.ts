@@ -21,6 +21,7 @@ import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
+import { exactText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';
 import { hasPushes } from './push-backups.ts';
 import { recordFailure } from './recorded-failure.ts';
@@ -276,21 +277,50 @@ export class StepCalls {
       return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful || host.aborted);
     }
     const result = value === undefined ? undefined : resultText(call.ref, value);
+    const exact = result === undefined ? undefined : this.#exactText(attempt, value, result);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     const durationMs = elapsedMs();
-    const isPlain = (writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
+    const isPlain =
+      (exact ?? writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
     let step: Step | undefined;
     if (isPlain) step = await this.#recordResult(call.ref, durationMs, result);
     else {
-      const args = { durationMs, result, changes: writes?.changes };
+      const args = { durationMs, result, exact, changes: writes?.changes };
       step = await this.#commands.about(call, 'record a step', recordStep, args, {
         blobs: writes?.blobs,
         pushes: hasPushes(writes?.changes),
       });
-      if (step !== undefined && step.failure === undefined) step = { ...step, result };
+      if (step !== undefined && step.failure === undefined) {
+        if (exact !== undefined && step.exact === undefined)
+          this.#reportInexact(call, 'the run has recorded too much');
+        // Returns only what was recorded, so that a replay sees the same.
+        step = { ...step, result, exact: step.exact === '' ? exact : step.exact };
+      }
     }
     if (step === undefined) this.#noteLate(call, { durationMs, result }, true);
     return step;
+  }
+
+  /** Never throws: the step's work is done, and its JSON can be recorded. */
+  #exactText({ call, buffer }: Attempt, value: unknown, json: string): string | undefined {
+    const { cluster } = this.#link.host.context.core.executor;
+    // A character can take three bytes, and the command needs some room too.
+    const roomLength = (cluster.requestBytesMax - buffer.addedBytes) / 4 - json.length;
+    try {
+      const exact = exactText(value, Math.min(stepResultSizeMax, Math.floor(roomLength)));
+      const subject = "keeping the maps, sets, bytes and NaN in a step's result";
+      return exact !== undefined && cluster.mayUse('exact-results', subject) ? exact : undefined;
+    } catch (error) {
+      return void this.#reportInexact(call, String(error));
+    }
+  }
+
+  #reportInexact({ ref }: Call, reason: string): void {
+    const { context, logFields } = this.#link.host;
+    context.core.logger.warn(
+      { ...logFields, step: ref.name, reason },
+      "a step's result is recorded as plain JSON, which empties its maps, sets and bytes: return less",
+    );
   }
 
   async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {

@@ -18,6 +18,7 @@ import { Branch, type Call, type Outcome } from './branch.ts';
 import { type CallContext, currentCall } from './call-context.ts';
 import { drive } from './call-driver.ts';
 import type { Rest } from './call-moves.ts';
+import { recordedResult } from './exact-result.ts';
 import { isFatal } from './fatal-errors.ts';
 import { History } from './history.ts';
 import { MapLists } from './map-lists.ts';
@@ -398,14 +399,13 @@ export class StepRunner {
     if (call.state !== 'queued') return;
     const step = this.records.get(call.key)!;
     if (call.isSuperseded || step.order === undefined) return this.#end(call);
-    const { order, result, failure } = step;
+    const { order, failure } = step;
     call.order = order;
     call.branch.noteOutcome(step);
     this.mayHaveCrashed &&= order <= this.#loadedOrder;
     this.link.host.keepClaim();
     if (call.outcome !== undefined) return this.settle(call, call.outcome());
-    if (failure === undefined)
-      return this.settle(call, { value: result === undefined ? undefined : JSON.parse(result) });
+    if (failure === undefined) return this.settle(call, { value: recordedResult(step) });
     const error = reviveFailure(failure);
     this.#thrown.set(error, call);
     if (!isFatal(error, step) || !this.#haltFor(call, error)) return this.settle(call, { error });

@@ -38,6 +38,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
           step: step(),
           durationMs: maybe(duration),
           result: maybe(text),
+          exact: newer(text),
           changes: maybe(changes),
           caught: newer(() => below(3)),
           supersedes: newer(() => [0, below(3)]),

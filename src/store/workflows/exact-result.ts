@@ -1,0 +1,97 @@
+/**
+ * The exact form of a step's result, which keeps what JSON would empty: maps, sets, bytes and numbers.
+ * It is JSON in which every array starts with a type tag. The form is stored, so tags may only be added.
+ * All else is as in JSON: a `Date` is a string, and an instance is a plain object.
+ */
+import { stringifyJson, toJsonOf } from '../../base/json.ts';
+import { isMap, isSet } from '../../base/type-checks.ts';
+import type { Step } from '../../primitives/workflow/step-record.ts';
+import { findLoss } from '../keys/json-losses.ts';
+
+/** `Buffer` is missing in browsers. */
+const globals: Record<string, { from(items: unknown): unknown } | undefined> = Object(globalThis);
+
+/**
+ * Undefined if JSON keeps as much.
+ * @throws if the form would be longer than `lengthMax`, as that of a cycle is
+ */
+export function exactText(result: unknown, lengthMax: number): string | undefined {
+  if (findLoss(result) === undefined) return undefined;
+  let left = lengthMax;
+  let isNeeded = false;
+  // Each value takes at least a character, which bounds the work.
+  const spend = (length: number): void => {
+    left -= length;
+    if (left < 0) throw new RangeError(`it takes over ${lengthMax} characters`);
+  };
+  const tagged = (tag: string, items: Iterable<unknown>): unknown[] => {
+    isNeeded ||= tag !== 'Array';
+    return [tag, ...Array.from(items, (item, at) => convert(item, String(at)))];
+  };
+  const convert = (given: unknown, key: string): unknown => {
+    spend(typeof given === 'string' ? given.length : 1);
+    const toJson = ArrayBuffer.isView(given) ? undefined : toJsonOf(given);
+    const value: unknown = typeof toJson === 'function' ? toJson.call(given, key) : given;
+    if (typeof value === 'bigint') return tagged('BigInt', [String(value)]);
+    if (typeof value === 'number' && !Number.isFinite(value))
+      return tagged('Number', [String(value)]);
+    if (typeof value === 'function') return undefined;
+    if (typeof value !== 'object' || value === null) return value;
+    if (Array.isArray(value)) return tagged('Array', value);
+    if (isMap(value)) return tagged('Map', value);
+    if (isSet(value)) return tagged('Set', value);
+    const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+    if (['Number', 'String', 'Boolean'].includes(type)) return convert(value.valueOf(), key);
+    const bytes = bytesOf(value, type);
+    if (bytes !== undefined) {
+      if (bytes.length > left) spend(bytes.length);
+      return tagged(Object(globals.Buffer).isBuffer?.(value) ? 'Buffer' : type, [bytes.toBase64()]);
+    }
+    if (ArrayBuffer.isView(value)) return tagged(type, value as Float64Array);
+    return Object.fromEntries(
+      Object.entries(value).map(([name, item]) => [name, convert(item, name)]),
+    );
+  };
+  const text = stringifyJson(convert(result, ''));
+  left = lengthMax;
+  spend(isNeeded ? text.length : 0);
+  return isNeeded ? text : undefined;
+}
+
+function bytesOf(value: object, type: string): Uint8Array | undefined {
+  if (type === 'ArrayBuffer') return new Uint8Array(value as ArrayBuffer);
+  if (!ArrayBuffer.isView(value) || (type !== 'Uint8Array' && type !== 'DataView'))
+    return undefined;
+  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+}
+
+/** What a step, wait or child returns to the handler. */
+export function recordedResult({ result, exact }: Step): unknown {
+  if (exact === undefined) return result === undefined ? undefined : JSON.parse(result);
+  return JSON.parse(exact, (_, value: unknown) => (Array.isArray(value) ? revive(value) : value));
+}
+
+function revive([tag, ...items]: unknown[]): unknown {
+  const bytes = () => Uint8Array.fromBase64(items[0] as string);
+  switch (tag) {
+    case 'Array':
+      return items;
+    case 'Map':
+      return new Map(items as [unknown, unknown][]);
+    case 'Set':
+      return new Set(items);
+    case 'Number':
+      return Number(items[0]);
+    case 'BigInt':
+      return BigInt(items[0] as string);
+    case 'ArrayBuffer':
+      return bytes().buffer;
+    case 'DataView':
+      return new DataView(bytes().buffer);
+    case 'Uint8Array':
+    case 'Buffer':
+      return (globals[tag] ?? Uint8Array).from(bytes());
+    default:
+      return globals[tag as string]!.from(items);
+  }
+}

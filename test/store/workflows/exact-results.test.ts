@@ -1,0 +1,70 @@
+/** A step's result keeps what JSON would empty, and never fails for it. */
+import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
+import { json, memoryStore } from '../../../src/store.ts';
+
+/** What the last of the steps returns at first and in a replay, and the JSON that 0.8 reads. */
+async function record(value: unknown, steps = 1, store = memoryStore()) {
+  onTestFinished(() => store.close());
+  const work = vi.fn(() => value);
+  const seen: unknown[] = [];
+  let failures = 1;
+  const queue = store.queue('q', json(), { retryMs: 1 });
+  void queue.work(async (_, run) => {
+    for (let step = 1; step < steps; step++) await run.step('s', work);
+    seen.push(await run.step('s', work));
+    if (failures-- > 0) throw new Error('replay');
+  });
+  const id = await queue.push(0);
+  await store.advance(1_000);
+  await queue.result(id);
+  expect(work).toHaveBeenCalledTimes(steps);
+  return { seen, plain: (await queue.get(id))!.steps.at(-1)?.result };
+}
+
+it.each<[string, unknown]>([
+  ['maps and sets', { prices: new Map([[{ id: 1 }, new Set(['a', 2n, ['Map']])]]) }],
+  ['numbers', [Number.NaN, Number.NEGATIVE_INFINITY, 1]],
+  ['a Buffer', Buffer.from('receipt')],
+  ['views', [Uint8Array.of(1, 2, 3).subarray(1), Float32Array.of(0.5, Number.NaN)]],
+  ['raw bytes', [Uint8Array.of(1).buffer, new DataView(Uint8Array.of(1, 2).buffer, 1)]],
+  ['a field named __proto__', { ['__proto__']: new Set([1]) }],
+])('keeps %s, beside their plain JSON', async (_, value) => {
+  const { seen, plain } = await record(value);
+  expect(seen).toStrictEqual([value, value]);
+  expect(plain).toEqual(JSON.parse(JSON.stringify(value)));
+});
+
+it('converts all else as JSON does', async () => {
+  const at = new Date(0);
+  const { seen } = await record({ dates: new Set([at]), error: new Error(''), absent: undefined });
+  expect(seen).toStrictEqual(Array(2).fill({ dates: new Set([at.toJSON()]), error: {} }));
+  void memoryStore()
+    .workflow('w')
+    .work(
+      async (_, run) => {
+        expectTypeOf(await run.step('s', () => new Map([[1, at]]))).toEqualTypeOf<
+          Map<number, string>
+        >();
+      },
+      { signal: AbortSignal.abort() },
+    );
+});
+
+const cyclic = new Set<unknown>();
+cyclic.add(cyclic);
+
+it.each<[string, unknown, number]>([
+  ['has a cycle', cyclic, 1],
+  ['is too large', new Set(Array(100_000).keys()), 1],
+  ['would fill the journal', new Set(['x'.repeat(250_000)]), 140],
+])('falls back to JSON if the exact form %s', async (_, value, steps) => {
+  expect((await record(value, steps)).seen).toStrictEqual([{}, {}]);
+});
+
+it('returns plain JSON until the release level is active', async () => {
+  const store = memoryStore();
+  const { cluster } = store.core.executor;
+  const has = cluster.has.bind(cluster);
+  vi.spyOn(cluster, 'has').mockImplementation((name) => name !== 'exact-results' && has(name));
+  expect((await record(new Set([1]), 1, store)).seen).toStrictEqual([{}, {}]);
+});
