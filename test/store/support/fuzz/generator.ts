@@ -5,6 +5,7 @@ import { SeededRandom } from '../../../../src/base/seeded-random.ts';
 import type { Command } from '../../../../src/kv/command.ts';
 import { deleteRequest, putRequest } from '../../../../src/mvcc/make-request.ts';
 import type { AppliedBatch } from '../../../../src/primitives/native/batch-runner.ts';
+import { encodeKeys } from '../../../../src/primitives/native/expired-keys.ts';
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
 import { malform } from './malform.ts';
 import { itemTraits, runCommands } from './run-commands.ts';
@@ -55,6 +56,8 @@ export class EntryGenerator {
         return deleteRequest(this.#key(), { end: this.#pick(['', 'quorate/lock0']) });
       case 6:
       case 7:
+        if (!this.#options.released && this.#chance(0.1))
+          return this.#entry('expire', encodeKeys([this.#key(), this.#key()]));
         return this.#entry(
           !this.#options.released && this.#chance(0.2) ? 'resume' : 'tick',
           new Uint8Array(0),
@@ -124,7 +127,7 @@ export class EntryGenerator {
     return Math.floor(this.#random.fraction() * count);
   }
 
-  #entry(action: 'tick' | 'resume' | 'commands', batch: Uint8Array): Command {
+  #entry(action: 'tick' | 'resume' | 'expire' | 'commands', batch: Uint8Array): Command {
     const space = this.#chance(0.05) ? 1 + this.below(2) : 0;
     return { type: 'store', action, nowMs: this.nowMs - this.#pick([0, 0, 0, 500]), space, batch };
   }
