@@ -12,7 +12,6 @@ export const products = new Map([
 
 export function stockMachine(orders) {
   return machine({
-    strict: true,
     state: { sold: map(), reservations: map() },
     commands: {
       reserve({ sold, reservations }, { id, product }, { writes }) {

@@ -18,7 +18,7 @@ const known = {
   prefill: 'boolean',
   changed: 'list',
   changesKeptMax: 'number',
-  strict: [true, false],
+  strict: [true],
   retired: 'list',
 };
 

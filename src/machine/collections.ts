@@ -1,7 +1,7 @@
 /**
  * The collections of a machine's state. They differ from JavaScript's in three ways that
  * replication requires. Keys are compared by value and iterated in sorted order. Values are copied
- * on write and frozen or copied on read, so only methods such as `set` change the state. Only
+ * on write and copied on read, so only methods such as `set` change the state. Only
  * commands may write.
  */
 import type { Key } from './key.ts';
@@ -28,6 +28,8 @@ export interface RangeOf<K> {
   /** The maximum number of entries. Default: no limit. */
   readonly limit?: number;
 }
+
+const keysOf = (table: CollectionTable): CollectionTable => table.unchecked ?? table;
 
 /** A map in a machine's state. Declare it with `map()`. */
 export class StateMap<K extends Key, V> {
@@ -72,7 +74,7 @@ export class StateMap<K extends Key, V> {
   }
 
   *keys(): IterableIterator<K> {
-    for (const [key] of this.entries()) yield key;
+    for (const [key] of keysOf(this.table).entries()) yield key as K;
   }
 
   *values(): IterableIterator<V> {
@@ -180,7 +182,7 @@ export class StateList<V> {
   /** Adds at the end; returns the new length. */
   push(...values: readonly V[]): number {
     for (const value of values) {
-      const last = this.#table.end(true);
+      const last = keysOf(this.#table).end(true);
       this.#table.set(last === undefined ? 0 : (last[0] as number) + 1, value);
     }
     return this.length;
@@ -199,7 +201,7 @@ export class StateList<V> {
   /** Prepends the values, starting with the last argument. Returns the new length. */
   unshift(...values: readonly V[]): number {
     for (const value of values.toReversed()) {
-      const first = this.#table.end(false);
+      const first = keysOf(this.#table).end(false);
       this.#table.set(first === undefined ? 0 : (first[0] as number) - 1, value);
     }
     return this.length;
@@ -228,7 +230,7 @@ export class StateList<V> {
     const { size } = this.#table;
     const at = index < 0 ? size + index : index;
     if (!Number.isInteger(at) || at < 0 || at >= size) return undefined;
-    return (this.#table.end(false)![0] as number) + at;
+    return (keysOf(this.#table).end(false)![0] as number) + at;
   }
 }
 

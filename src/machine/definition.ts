@@ -60,12 +60,8 @@ export interface MachineInit<
   readonly changed?: readonly (keyof Commands & string)[];
   /** How many recent commands are retained for `changes()`. Default 1,000. */
   readonly changesKeptMax?: number;
-  /**
-   * For `store.machine()`: rejects a reused idempotency key, a change after `set()` and an unknown option
-   * of `range()` instead of warning, and does not turn a bug in a command into a `Refusal`. It has no
-   * effect in a Raft group. Default false.
-   */
-  readonly strict?: boolean;
+  /** @hidden Has no effect: every machine is strict. Default true. */
+  readonly strict?: true;
   /** For `store.machine()`: removed fields whose stored data needs no warning. Default: none. */
   readonly retired?: readonly string[];
 }
@@ -110,8 +106,6 @@ export class MachineDefinition<
   readonly changesKeptMax: number;
   readonly onDisk: boolean;
   /** @internal */
-  readonly isStrict: boolean;
-  /** @internal */
   readonly retired: readonly string[];
 
   /** @throws QuorateError `invalid-config` */
@@ -153,7 +147,6 @@ export class MachineDefinition<
     this.migrate = migrate as DefinitionFacts['migrate'];
     this.prefill = init.prefill ?? true;
     this.changesKeptMax = init.changesKeptMax ?? changesKeptMaxDefault;
-    this.isStrict = init.strict === true;
     this.retired = [...(init.retired || [])];
     this.queries = new Map(Object.entries(queries as Readonly<Record<string, DefinedQuery>>));
     this.commands = new Map(

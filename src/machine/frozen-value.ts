@@ -4,6 +4,7 @@
  * bytes) are encoded, and decoded again on every read.
  */
 
+import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { addProperty } from '../base/prototypes.ts';
 import { isPlainObject } from '../base/type-checks.ts';
@@ -42,6 +43,55 @@ export function thawValue(frozen: unknown): unknown {
 /** Unpacks a frozen value for the codec and the hash, which never modify it. */
 export function peekValue(frozen: unknown): unknown {
   return frozen instanceof Packed ? decodeValue(frozen.bytes) : frozen;
+}
+
+/** A deep copy of a frozen object or array. */
+export function mutableCopy(frozen: object): object {
+  if (Array.isArray(frozen)) {
+    const copy = [...frozen];
+    for (let at = 0; at < copy.length; at++)
+      if (isObject(copy[at])) copy[at] = mutableCopy(copy[at]);
+    return copy;
+  }
+  const copy: Record<string, unknown> = { ...frozen };
+  for (const name of Object.keys(copy)) {
+    const inner = copy[name];
+    if (isObject(inner)) copy[name] = mutableCopy(inner);
+  }
+  return copy;
+}
+
+/** Whether a value still has the content that `freezeValue` has kept. */
+export function isFrozenAs(value: unknown, frozen: unknown): boolean {
+  if (frozen instanceof Uint8Array) return equalBytes(value as Uint8Array, frozen);
+  if (!(frozen instanceof Packed)) return hasContent(value, frozen);
+  try {
+    return equalBytes(encodeValue(value), frozen.bytes);
+  } catch {
+    // It could be encoded before, so it has changed.
+    return false;
+  }
+}
+
+function hasContent(value: unknown, frozen: unknown): boolean {
+  if (!isObject(frozen) || !isObject(value)) return Object.is(value, frozen);
+  if (Array.isArray(frozen)) {
+    if (!Array.isArray(value) || value.length !== frozen.length) return false;
+    for (let at = 0; at < frozen.length; at++) if (!hasContent(value[at], frozen[at])) return false;
+    return true;
+  }
+  const [names, kept] = [Object.keys(value), Object.keys(frozen)];
+  if (names.length !== kept.length || !isPlainObject(value)) return false;
+  for (let at = 0; at < kept.length; at++) {
+    const name = kept[at]!;
+    const isOwn = names[at] === name || Object.hasOwn(value, name);
+    if (!isOwn || !hasContent(value[name], frozen[name])) return false;
+  }
+  return true;
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null;
 }
 
 function copyOf(bytes: Uint8Array): Uint8Array {

@@ -30,10 +30,12 @@ export interface CollectionTable {
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
   /**
-   * Reports an invalid option of `range()`. Only the tables of `store.machine()` have it, and support
-   * `prefix`: a group replays its commands, which must keep their effect.
+   * Rejects an option of `range()`. A table without it ignores unknown options and `prefix`, as the old
+   * entries of a group's log require.
    */
-  invalidRange?(error: QuorateError): void;
+  invalidRange?(error: QuorateError): never;
+  /** The same table without copies, for reads that need only keys. */
+  readonly unchecked?: CollectionTable;
 }
 
 export interface Table extends CollectionTable {

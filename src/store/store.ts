@@ -271,7 +271,6 @@ export class Store extends Keyspace<string> {
    * import { machine, map, memoryStore, Refusal } from 'quorate/store';
    *
    * const theatre = await memoryStore().machine('theatre', machine({
-   *   strict: true,
    *   state: { seats: map<number, string>() },
    *   commands: {
    *     book({ seats }, { seat, user }: { seat: number; user: string }) {

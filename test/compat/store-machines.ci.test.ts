@@ -13,7 +13,6 @@ async function openReplica(library: typeof current, endpoints: string) {
   const store = library.connectStore({ ...patientStore, endpoints, logger: silentLogger });
   onTestFinished(() => store.close());
   const definition = library.machine({
-    ...(library === current && { strict: true }),
     state: { cents: library.map<string, number>() },
     commands: {
       credit({ cents }, user: string) {
@@ -73,6 +72,15 @@ test.for(['the latest release', 'this release'])(
     expect((await view.next()).value).toBe(100);
     for (const key of ['ada', 'bob'])
       expect(await credit(now, 'other', key)).toEqual(['invalid-input', undefined]);
+
+    // A job that began under the latest release may vary its input, but not one that began under this.
+    const varying = now.store.queue<boolean>('varying');
+    void varying.work(async (isOld, { id }) => [
+      await credit(isOld ? old : now, `${id}-1`, id),
+      await credit(now, `${id}-2`, id),
+    ]);
+    expect(await varying.result(await varying.push(true))).toEqual([100, 100]);
+    expect(await varying.result(await varying.push(false))).toEqual([100, ['invalid-input', null]]);
 
     // A job's key goes from the latest release to this one, which holds and shortens it, and back.
     await credit(old, 'joe', 'job');

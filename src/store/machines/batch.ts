@@ -27,8 +27,6 @@ export interface NewResult extends Kept {
   readonly ttlMs?: number | undefined;
   /** It replaces a stored outcome, whose record must be replaced too. */
   readonly isRewritten?: boolean;
-  /** Its record must last as long as it does. */
-  readonly isStrict?: boolean;
 }
 
 /** A batch takes no further command once it has this many keys or bytes. */

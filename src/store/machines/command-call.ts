@@ -1,8 +1,8 @@
 /** One call of a command: it runs the handler in a batch, and turns what that does into an outcome. */
 import { QuorateError } from '../../base/errors.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
-import { refusalFrom } from '../../machine/answer.ts';
 import { Refusal } from '../../machine/refusal.ts';
+import { RunChecks } from '../../machine/run-checks.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import type { FenceArgs } from '../../primitives/fence.ts';
 import { write } from '../../primitives/keys.ts';
@@ -13,14 +13,14 @@ import type { Batch } from './batch.ts';
 import { CommandRun, type StoreCommandContext } from './context.ts';
 import type { IdempotencyKey } from './idempotency.ts';
 import { MachineCall } from './machine-call.ts';
+import type { MachineLog } from './machine-log.ts';
 import type { Scope } from './scope.ts';
-import type { Slips } from './slips.ts';
 import type { State } from './state.ts';
 
 export interface CommandInit extends Pick<MachineCall, 'holding' | 'mayUseMargin'> {
   readonly name: string;
   readonly state: State;
-  readonly slips: Slips;
+  readonly log: MachineLog;
   /** The command, bound to its caller's async context. */
   readonly handler: (state: unknown, input: unknown, context: StoreCommandContext) => unknown;
   /** The encoded input. It is decoded for each run, because a run may change it. */
@@ -46,20 +46,17 @@ export class CommandCall extends MachineCall {
 
   /** Runs the command in the batch, unless its idempotency key has an outcome. */
   runIn(core: Core, batch: Batch): void {
-    const { key, slips } = this.#init;
+    const { key } = this.#init;
     this.#bug = undefined;
-    this.outcome = key?.replay(batch, slips);
+    this.outcome = key?.replay(batch);
     if (this.outcome !== undefined) return;
     const context = new CommandRun(core);
     try {
       this.outcome = this.#run(core, batch, context);
-      key?.keep(batch, this.outcome, slips);
+      key?.keep(batch, this.outcome);
     } catch (error) {
       if (!(error instanceof QuorateError)) this.#bug = { error };
-      this.outcome = {
-        ok: false,
-        error: slips.isStrict ? strictFailureOf(error) : failureOf(error),
-      };
+      this.outcome = { ok: false, error: failureOf(error) };
     }
     const writes = CommandRun.end(context);
     if (this.outcome.ok) batch.keepCommand(writes);
@@ -68,23 +65,20 @@ export class CommandCall extends MachineCall {
 
   /** A run on a stale copy may throw for no fault of the command, so only the one that counts is logged. */
   override finish(): void {
-    if (this.#bug !== undefined) this.#init.slips.logBug(this.#init.name, this.#bug.error);
+    if (this.#bug !== undefined) this.#init.log.logBug(this.#init.name, this.#bug.error);
     super.finish();
   }
 
   /** Only a `Refusal` is a decision. After any other error, a retry with the same key runs again. */
   #run({ guard }: Core, batch: Batch, context: CommandRun): Outcome {
-    const { name, state, slips, handler, input } = this.#init;
-    const setChecks = slips.samples(name) ? new Map() : undefined;
+    const { state, handler, input } = this.#init;
     const scope: Scope = {
       copy: batch.copy,
       batch,
       reads: batch,
-      slips,
-      fault: undefined,
-      setChecks,
+      checks: new RunChecks('command'),
     };
-    guard.command = scope;
+    guard.command = scope.checks;
     try {
       const value = state.run(scope, () => handler(state.fields, decodeValue(input[0]), context));
       return { ok: true, value };
@@ -99,17 +93,8 @@ export class CommandCall extends MachineCall {
 }
 
 /** Applications send a `Refusal` to their clients, so a bug must not become one. */
-function strictFailureOf(error: unknown): Error {
-  if (error instanceof Error) return error;
-  return new Error(failureOf(error).message, { cause: error });
-}
-
 function failureOf(error: unknown): Error {
-  try {
-    return refusalFrom(error);
-  } catch {
-    // A stack overflow, which stops a replica of a group, or a value that cannot be printed.
-    const text = error instanceof Error ? error.message : 'the command threw an object';
-    return new Refusal('command-failed', text, { cause: error });
-  }
+  if (error instanceof Error) return error;
+  const isObject = typeof error === 'object' && error !== null;
+  return new Error(isObject ? 'the command threw an object' : String(error), { cause: error });
 }

@@ -100,7 +100,8 @@ export class Commit {
     for (const [key, { encoded }] of changes) buffer.setEncoded(data + key, encoded);
     for (const [key, kind] of this.#stamps) buffer.setEncoded(data + key, latin1Bytes(kind));
     const id = randomId(random);
-    buffer.setEncoded(prefix + commitFolder + id, this.#encodeResults(buffer, id));
+    this.#encodeResults(buffer, id);
+    buffer.setEncoded(prefix + commitFolder + id, empty);
     buffer.setEncoded(
       prefix + headKey,
       encodeHead({ id, generation: this.#generation, bytes: copy.bytes + this.#growth }),
@@ -132,29 +133,20 @@ export class Commit {
     }
   }
 
-  /**
-   * Most outcomes share a record, because a key with a lifetime is a large part of a command's cost. Where
-   * it only serves a warning, the commit's own key holds it, and a copy that loads much later misses it.
-   * @returns the value of that key
-   */
-  #encodeResults(buffer: WriteBuffer, commitId: string): Uint8Array {
+  /** Most outcomes share a record, because a key with a lifetime is a large part of a command's cost. */
+  #encodeResults(buffer: WriteBuffer, commitId: string): void {
     const data = this.#dataPrefix;
     const setRecord = (name: ByteString, record: CallRecord, ttlMs: number): void =>
       buffer.setEncoded(data + folders.call + name, encodeValue(record), ttlMs);
     const shared: number[] = [];
-    let isStrict = false;
     for (const [key, result] of this.#batch.results) {
-      const { outcome, digests, holders, isRewritten } = result;
-      isStrict ||= result.isStrict === true;
+      const { outcome, digests, holders, isRewritten, isLenient } = result;
       const ttlMs = result.ttlMs ?? (holders?.length ? heldTtlMs : resultTtlMs);
       buffer.setEncoded(data + key, encodeValue(outcome), ttlMs);
       if (holders?.length === 0 && !isRewritten) shared.push(...digests);
-      else setRecord(key, holders === undefined ? [digests] : [digests, holders], ttlMs);
+      else setRecord(key, [digests, holders, !isLenient], ttlMs);
     }
-    if (shared.length === 0) return empty;
-    if (!isStrict) return encodeValue([shared, []]);
-    setRecord(commitId, [shared, []], resultTtlMs);
-    return empty;
+    if (shared.length > 0) setRecord(commitId, [shared, []], resultTtlMs);
   }
 }
 

@@ -23,7 +23,6 @@ import type { StoreCommandContext } from './context.ts';
  * import { machine, map } from 'quorate/store';
  *
  * export const visits = machine({
- *   strict: true,
  *   state: { lastSeen: map<string, Date>() },
  *   commands: { visit: ({ lastSeen }, user: string, { time }) => void lastSeen.set(user, time) },
  *   queries: { lastSeen: ({ lastSeen }, user: string) => lastSeen.get(user) },
@@ -46,7 +45,6 @@ export function machine<
 
 /** What a store needs of a definition. */
 export interface StoreDefinition extends DefinitionFacts {
-  readonly isStrict: boolean;
   readonly retired: readonly string[];
 }
 

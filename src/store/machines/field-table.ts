@@ -1,5 +1,4 @@
 /** The table under a collection: a field of the copy, with every access noted in the running scope. */
-import { equalBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { freezeValue, peekValue, thawValue } from '../../machine/frozen-value.ts';
 import { freezeKey, type Key, thawKey } from '../../machine/key.ts';
@@ -13,10 +12,7 @@ import { wireName } from '../backends/key-layout.ts';
 import type { Batch } from './batch.ts';
 import { type Copy, type Entry, type Field, Undecodable } from './copy.ts';
 import { entryKey } from './layout.ts';
-import { fault, type Scope, slip } from './scope.ts';
-
-/** Bounds the cost of a scan. A loop that forgets `set()` shows in its first entries. */
-const checksMax = 1_000;
+import { fault, type Scope } from './scope.ts';
 
 export interface FieldInit extends Pick<Part<unknown>, 'kind' | 'entriesMax'> {
   readonly name: string;
@@ -39,7 +35,7 @@ export class FieldTable implements CollectionTable {
 
   get(key: Key): unknown | Absent {
     const entry = this.#entry(key);
-    return entry === undefined ? absent : this.#valueOf(key, entry);
+    return entry === undefined ? absent : this.#valueOf(entry);
   }
 
   has(key: Key): boolean {
@@ -56,7 +52,6 @@ export class FieldTable implements CollectionTable {
     const frozen = freezeValue(value);
     const encoded = encodeValue(peekValue(frozen));
     this.#change(key, { value: frozen, encoded });
-    if (typeof value === 'object' && value !== null) this.#watchSet(key, value, encoded);
   }
 
   delete(key: Key): boolean {
@@ -76,19 +71,14 @@ export class FieldTable implements CollectionTable {
     for (const [key, entry] of this.#scanned().entries.entries(range)) {
       // An iterator that outlives its call would see other commands' changes.
       this.#init.scope();
-      yield [thawKey(key), this.#valueOf(key, entry)];
+      yield [thawKey(key), this.#valueOf(entry)];
     }
   }
 
   end(reverse: boolean): [Key, unknown] | undefined {
     const { entries } = this.#scanned();
     const found = reverse ? entries.last() : entries.first();
-    return found && [thawKey(found[0]), this.#valueOf(...found)];
-  }
-
-  invalidRange({ code, message, details }: QuorateError): void {
-    const text = `range() of the state field ${this.#init.name} has an invalid option: ${message}`;
-    slip(this.#init.scope(), new QuorateError(code, text, { details }));
+    return found && [thawKey(found[0]), this.#valueOf(found[1])];
   }
 
   /** @throws QuorateError `read-only` */
@@ -153,54 +143,11 @@ export class FieldTable implements CollectionTable {
     batch.change(storedKey, { field, kind, key: freezeKey(key), after, encoded: to?.encoded });
   }
 
-  #valueOf(key: Key, entry: Entry): unknown {
-    const { value } = entry;
+  #valueOf({ value }: Entry): unknown {
     if (value instanceof Undecodable) {
       const text = `an entry of the state field ${this.#init.name} cannot be decoded: overwrite or delete it with a command`;
       throw fault(this.#init.scope(), new QuorateError('unsupported-value', text, value));
     }
-    const thawed = thawValue(value);
-    if (thawed !== value && typeof thawed === 'object')
-      this.#watchCopy(freezeKey(key), entry, thawed);
-    return thawed;
-  }
-
-  /** `set()` stores a copy, so a later change to the object is dropped, unless that is set again. */
-  #watchSet(given: Key, value: object, encoded: Uint8Array): void {
-    const scope = this.#init.scope();
-    const { setChecks, slips } = scope;
-    if (setChecks === undefined) return;
-    const isLeftOut = !slips.isStrict && setChecks.size >= checksMax && !setChecks.has(value);
-    if (isLeftOut) return;
-    const [field, key] = [this.fieldIn(scope.copy), freezeKey(given)];
-    const entry = field.get(key);
-    setChecks.set(value, () => {
-      if (field.get(key) !== entry || encodesAs(value, encoded)) return;
-      const text = `a command changed a value after storing it in ${this.#init.name}, so the change is dropped: call set() after the last change`;
-      slip(scope, new QuorateError('read-only', text));
-    });
-  }
-
-  /** A value that cannot be frozen, such as one with a `Date`, is read as a copy. */
-  #watchCopy(key: Key, entry: Entry, copy: unknown): void {
-    const scope = this.#init.scope();
-    if (scope.batch === undefined) return;
-    scope.checks ??= [];
-    if (scope.checks.length >= checksMax) return;
-    scope.checks.push(() => {
-      const isRewritten = this.fieldIn(scope.copy).get(key) !== entry;
-      if (isRewritten || equalBytes(encodeValue(copy), encodeValue(peekValue(entry.value)))) return;
-      const text = `a command changed a value that it read from ${this.#init.name}, but did not store it: set the entry afterwards, or change a copy`;
-      throw new QuorateError('read-only', text);
-    });
-  }
-}
-
-function encodesAs(value: unknown, encoded: Uint8Array): boolean {
-  try {
-    return equalBytes(encodeValue(value), encoded);
-  } catch {
-    // It could be encoded before, so it has changed.
-    return false;
+    return thawValue(value);
   }
 }

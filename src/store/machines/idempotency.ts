@@ -6,17 +6,15 @@
  */
 
 import { checkNumber, durationMsMax, wholeSeconds } from '../../base/check-number.ts';
-import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
+import { inputDigest, reusedKey } from '../../machine/input-digest.ts';
 import { decodeOutcome, encodeOutcome } from '../../machine/outcome-wire.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { Batch } from './batch.ts';
-import { inputDigest } from './input-digest.ts';
 import type { Kept } from './kept-results.ts';
 import { folders } from './layout.ts';
-import type { Slips } from './slips.ts';
 
 interface KeyOptions {
   readonly idempotencyKey?: string | undefined;
@@ -31,6 +29,8 @@ export class IdempotencyKey {
   readonly ttlMs: number | undefined;
   /** The names of the running jobs that need it. */
   readonly holders: string[] = [];
+  /** Whether a running job, step or the like makes the call. */
+  isOfWork = false;
   readonly #command: string;
   readonly #digests: number[] = [];
 
@@ -59,22 +59,19 @@ export class IdempotencyKey {
   }
 
   /** The outcome for a repeat, or undefined for the first call. */
-  replay(batch: Batch, slips: Slips): Outcome | undefined {
+  replay(batch: Batch): Outcome | undefined {
     const kept = batch.result(this.resultKey);
     if (kept === undefined) return undefined;
     const isSame = this.#digests.some((digest) => kept.digests.includes(digest));
-    if (!isSame && kept.digests.length > 0) {
-      const error = this.#reused();
-      if (slips.isStrict) return { ok: false, error };
-      slips.tolerate(error);
-    }
+    if (!isSame && kept.digests.length > 0 && !this.#resumes(kept))
+      return { ok: false, error: reusedKey(this.#command, { idempotencyKey: this.text }) };
     const outcome = decodeOutcome(kept.outcome);
     if (outcome.ok) this.#hold(batch, isSame ? { ...kept, digests: this.#digests } : kept);
     return outcome;
   }
 
   /** @throws QuorateError `unsupported-value`, `value-too-large` */
-  keep(batch: Batch, outcome: Outcome, { isStrict }: Slips): void {
+  keep(batch: Batch, outcome: Outcome): void {
     const { ttlMs } = this;
     const holders = outcome.ok ? this.holders : [];
     batch.keepResult(this.resultKey, {
@@ -82,7 +79,7 @@ export class IdempotencyKey {
       digests: this.#digests,
       holders: ttlMs === undefined ? holders : undefined,
       ttlMs,
-      isStrict,
+      isLenient: false,
     });
   }
 
@@ -94,8 +91,9 @@ export class IdempotencyKey {
       batch.rewriteResult(this.resultKey, { ...kept, holders });
   }
 
-  #reused(): QuorateError {
-    const text = `an idempotencyKey of the command ${this.#command} was reused with another input, so the command did not run: give each request its own key`;
-    return new QuorateError('invalid-input', text, { details: { idempotencyKey: this.text } });
+  /** Release 0.8 let a job's input vary between its attempts, and such a job must still finish. */
+  #resumes({ isLenient, holders = [] }: Kept): boolean {
+    const isOwn = holders.length === 0 || holders.some((holder) => this.holders.includes(holder));
+    return isLenient && this.isOfWork && isOwn;
   }
 }

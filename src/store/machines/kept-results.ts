@@ -9,10 +9,11 @@
  * | `result/pay/a` | the request's outcome |
  * | `result/pay/b` | the job's outcome |
  * | `call/result/pay/b` | the *own* record of `b`, which names the job |
- * | `call/ID` or `control/commit/ID` | the *shared* record, for the commit's outcomes that have no own one |
+ * | `call/ID` | the *shared* record, for the commit's outcomes that have no own one |
  *
  * An outcome finds its shared record by the revision, so that record stays until the last key of revision
  * 7 is gone. An own record counts only if it has the outcome's revision: release 0.7 stored outcomes alone.
+ * A machine of 0.8 without `strict` kept the shared record in `control/commit/ID`.
  */
 import { latin1Bytes } from '../../base/latin1.ts';
 import { thawValue } from '../../machine/frozen-value.ts';
@@ -28,10 +29,16 @@ export interface Kept {
   readonly digests: readonly number[];
   /** The jobs that need the key until they have succeeded. Undefined if the caller has chosen its lifetime. */
   readonly holders: readonly string[] | undefined;
+  /** Whether the first call may have come from a machine that accepted another input for its key. */
+  readonly isLenient: boolean;
 }
 
 /** Without `holders`, the caller has chosen the lifetime. */
-export type CallRecord = readonly [digests: readonly number[], holders?: readonly string[]];
+export type CallRecord = readonly [
+  digests: readonly number[],
+  holders?: readonly string[] | undefined,
+  isStrict?: boolean,
+];
 
 interface Stored {
   readonly value: unknown;
@@ -57,10 +64,11 @@ export class KeptResults {
     if (!(outcome instanceof Uint8Array)) return undefined;
     const { revision } = stored!;
     const own = this.#stored.get(folders.call + key);
-    const [digests, holders] = recordOf(
-      own?.revision === revision ? own : this.#commits.get(revision)?.record,
-    );
-    return { outcome, digests, holders, revision };
+    const isOwn = own?.revision === revision;
+    const record = isOwn ? own : this.#commits.get(revision)?.record;
+    const [digests, holders, isStrict] = recordOf(record);
+    const isLenient = isOwn ? isStrict !== true : typeof record?.value === 'string';
+    return { outcome, digests, holders, isLenient, revision };
   }
 
   heldBy(work: string): ReadonlySet<ByteString> | undefined {

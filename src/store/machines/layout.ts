@@ -4,13 +4,13 @@
  * | Key | Value |
  * |---|---|
  * | `control/head` | the latest commit's id, the generation, and the state's size; rewritten by every commit |
- * | `control/commit/ID` | exists for each of the recent commits; empty, or the `CallRecord` that its outcomes share |
+ * | `control/commit/ID` | exists for each of the recent commits; empty, or from 0.8 the `CallRecord` that its outcomes share |
  * | `control/ticket/ID` | the keys that a waiting process needs, how long to wait for it, and any earlier place that it keeps |
  * | `data/GENERATION/entry/FIELD/KEY` | an entry, in the codecs of typed machines; a cell or plain value has the key 0 |
  * | `data/GENERATION/stamp/FIELD` | the field's kind; rewritten when the field changes, so that a scan can depend on it |
  * | `data/GENERATION/result/COMMAND/KEY` | the outcome for an idempotency key, until it expires |
  * | `data/GENERATION/call/result/COMMAND/KEY` | the `CallRecord` of that outcome, if work has held it or it has its own lifetime |
- * | `data/GENERATION/call/ID` | in a strict machine, the `CallRecord` that the other outcomes of a commit share |
+ * | `data/GENERATION/call/ID` | the `CallRecord` that the other outcomes of a commit share |
  *
  * The first commit picks a random generation. Data of any other one is left from a deletion.
  */

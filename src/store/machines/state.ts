@@ -2,13 +2,13 @@
 import { equalBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isThenable, ownValue } from '../../machine/answer.ts';
+import { strictState } from '../../machine/assignments.ts';
+import { checkedCollection } from '../../machine/checked-table.ts';
 import type { StateCell } from '../../machine/collections.ts';
 import { cell, Part } from '../../machine/parts.ts';
-import { Refusal } from '../../machine/refusal.ts';
 import type { StateShape } from '../../machine/shape.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
-import { strictCollection, strictState } from './assignments.ts';
 import type { Copy } from './copy.ts';
 import { FieldTable } from './field-table.ts';
 import type { Scope } from './scope.ts';
@@ -16,6 +16,7 @@ import type { Scope } from './scope.ts';
 /** A cell, or a plain value, which is stored like one. */
 interface Single {
   readonly table: FieldTable;
+  /** Without copies or checks. */
   readonly cell: StateCell<unknown>;
 }
 
@@ -69,16 +70,14 @@ export class State {
     this.#scope = scope;
     try {
       const result = handler();
-      if (scope.fault !== undefined) throw scope.fault;
-      if (isThenable(result)) throw notSynchronous(result, scope.slips.isStrict);
+      if (isThenable(result)) throw notSynchronous(result);
       if (isIterator(result)) throw iteratorReturned();
-      for (const check of scope.checks ?? []) check();
-      if (scope.setChecks !== undefined) for (const check of scope.setChecks.values()) check();
+      scope.checks.finish();
       for (const [{ cell }, { before, value }] of this.#drafts)
         if (!equalBytes(before, encodeValue(value))) cell.value = value;
       return ownValue(result);
     } catch (error) {
-      throw scope.fault ?? error;
+      throw scope.checks.fault ?? error;
     } finally {
       // Clearing allocates, even if the map is empty.
       if (this.#drafts.size > 0) this.#drafts.clear();
@@ -90,14 +89,15 @@ export class State {
     const part = declared instanceof Part ? declared : cell(declared);
     const { kind, entriesMax } = part;
     const table = new FieldTable({ name, kind, entriesMax, scope: this.#currentScope });
-    const collection = strictCollection(name, part.over(table) as object);
+    const collection = checkedCollection(name, part, table, () => this.#scope?.checks);
     this.#tables.push(table);
     if (kind !== 'cell') return { value: collection };
-    const single = { table, cell: collection as StateCell<unknown> };
+    const single = { table, cell: part.over(table) as StateCell<unknown> };
+    const checked = collection as StateCell<unknown>;
     this.#singles.push(single);
-    if (part === declared) return { get: () => this.#storeInitial(single).cell };
+    if (part === declared) return { get: () => this.#storeInitial(single) && checked };
     return {
-      get: () => (this.#currentScope().batch ? this.#draft(single).value : single.cell.value),
+      get: () => (this.#currentScope().batch ? this.#draft(single).value : checked.value),
       set: (value: unknown) => {
         table.requireCommand();
         this.#draft(single).value = value;
@@ -140,9 +140,9 @@ function iteratorReturned(): QuorateError {
   return new QuorateError('unsupported-value', text);
 }
 
-function notSynchronous(result: PromiseLike<unknown>, isStrict: boolean): Error {
+function notSynchronous(result: PromiseLike<unknown>): Error {
   // The caller gets the error below. The promise would only fail for using the state too late.
   result.then(undefined, () => {});
   const text = 'commands and queries must be synchronous: await before the call, or push a job';
-  return isStrict ? new TypeError(text) : new Refusal('command-failed', text);
+  return new TypeError(text);
 }

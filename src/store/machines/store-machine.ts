@@ -7,6 +7,7 @@ import { latin1 } from '../../base/latin1.ts';
 import { callsFor } from '../../machine/call-wire.ts';
 import type { CommandCalls, InputOf, OutputOf, QueryCalls } from '../../machine/calls.ts';
 import type { MachineDefinition } from '../../machine/definition.ts';
+import { RunChecks } from '../../machine/run-checks.ts';
 import type { DefinedCommand, DefinitionFacts, StateShape } from '../../machine/shape.ts';
 import { checked } from '../../machine/standard-schema.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
@@ -34,18 +35,19 @@ import { currentHead } from './head.ts';
 import { IdempotencyKey } from './idempotency.ts';
 import { prefixOf } from './layout.ts';
 import { viewOf } from './live/viewer.ts';
+import { MachineLog } from './machine-log.ts';
 import { type OpenMachine, openMachinesOf } from './open-machines.ts';
 import { runInLane } from './query-lane.ts';
 import type { ReadSet } from './read-set.ts';
 import { shapeChanges } from './shape-changes.ts';
-import { Slips } from './slips.ts';
 import { State } from './state.ts';
 
 /** Options of a command of `store.machine()`. */
 export interface StoreCommandOptions extends WriteOptions {
   /**
    * Further calls of this command with the same key, on any instance, change nothing. They get the first
-   * one's result, or a `Refusal` with its code, message and details. At most 1,024 bytes. Default: none.
+   * one's result, or a `Refusal` with its code, message and details. One with another input throws
+   * `invalid-input`. At most 1,024 bytes. Default: none.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -107,7 +109,7 @@ export class StoreMachine<
 > {
   /**
    * One method for each command. Calls apply in the order in which they are made.
-   * @throws Refusal if the command throws; in a strict machine, what it throws. QuorateError
+   * @throws what the command throws. QuorateError
    *   `invalid-input`, `lock-lost`, `no-space`,
    *   `too-many-operations`, `request-too-large`, `wrong-machine`, `timeout`, `aborted`, `closing`
    */
@@ -127,7 +129,7 @@ export class StoreMachine<
   readonly #open: OpenMachine;
   readonly #state: State;
   readonly #queryLane: Lane;
-  readonly #slips: Slips;
+  readonly #log: MachineLog;
   /** Fires when this handle or its store closes. */
   readonly #closed = new CancelController();
   #pendingCalls = 0;
@@ -139,7 +141,7 @@ export class StoreMachine<
     this.#core = core;
     this.#state = states.get(definition) ?? new State(definition.state);
     states.set(definition, this.#state);
-    this.#slips = new Slips(core, name, definition);
+    this.#log = new MachineLog(core, name, definition);
     this.#queryLane = new Lane(core.clock);
     this.commands = callsFor(commands.keys(), (command, input, options = noOptions) =>
       this.#whileOpen(() =>
@@ -238,7 +240,7 @@ export class StoreMachine<
     await follower.catchUp({ timeoutMs: this.#core.client.timeoutMs, ...limitsOf(deadline) });
     const { copy } = follower.latest!;
     this.#state.checkKinds(copy);
-    for (const text of shapeChanges(definition, copy)) this.#slips.warn(text);
+    for (const text of shapeChanges(definition, copy)) this.#log.warn(text);
     if (!this.#state.hasUnstoredValues(copy)) return;
     const command = { name: '', schema: undefined, run: this.#state.storeInitialValues };
     await this.#command(command, undefined, limitsOf(deadline)).catch((err: unknown) => {
@@ -287,12 +289,13 @@ export class StoreMachine<
     key?.noteInput(given);
     if (!isChecking && value !== given) key?.noteInput(value);
     const mayUseMargin = noteCaller(this.#core, this.#open, key);
+    if (key !== undefined) key.isOfWork = mayUseMargin;
     const receiver = new FieldReceiver<unknown, 'value'>('value');
     const call = new CommandCall(
       {
         name: command.name,
         state: this.#state,
-        slips: this.#slips,
+        log: this.#log,
         handler,
         input,
         key,
@@ -344,7 +347,7 @@ export class StoreMachine<
   }
 
   #ask(query: Query, input: unknown, copy: Copy, reads?: ReadSet): unknown {
-    const scope = { copy, batch: undefined, reads, slips: this.#slips, fault: undefined };
+    const scope = { copy, batch: undefined, reads, checks: new RunChecks('query') };
     return this.#state.run(scope, () => query(this.#state.fields, input));
   }
 }

@@ -227,10 +227,13 @@ async function machines({ store, module, effect }: Setting): Promise<Actions> {
     queries: { all: ({ cents, orders }) => [[...cents].sort(), orders] },
   });
   const { commands, queries } = await store.machine('bank', bank);
+  // A key may be repeated only with the same input.
+  const keyed = (input: unknown, { idempotencyKey: key }: { idempotencyKey?: string } = {}) =>
+    key === undefined ? {} : { idempotencyKey: `${key}/${input}` };
   return {
-    deposit: ({ id, value, options }) => commands.add([id, value], options),
-    withdraw: ({ id, value, options }) => commands.add([id, -value], options),
-    order: ({ id, options }) => commands.order(id, options),
+    deposit: ({ id, value, options }) => commands.add([id, value], keyed([id, value], options)),
+    withdraw: ({ id, value, options }) => commands.add([id, -value], keyed([id, -value], options)),
+    order: ({ id, options }) => commands.order(id, keyed(id, options)),
     balance: () => queries.all(),
     end: () => queries.all(),
   };

@@ -6,7 +6,6 @@ import * as low from '../../../src/index.ts';
 import type { StateOf, StateShape } from '../../../src/machine/shape.ts';
 import {
   cell,
-  type ErrorCode,
   json,
   list,
   machine,
@@ -21,8 +20,6 @@ import { bank, bankRig, local, outcomesOf } from '../support/machine-rig.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
-const commandFailed = 'command-failed' as ErrorCode;
-
 /** Opens a machine whose one command and one query run whatever `t.run` and `t.ask` are given. */
 async function open<Shape extends StateShape>(state: Shape, t = rig(), store = t.store) {
   type Handler = (fields: StateOf<Shape>, context: StoreCommandContext) => unknown;
@@ -36,7 +33,10 @@ async function open<Shape extends StateShape>(state: Shape, t = rig(), store = t
   return {
     ...t,
     run: (handler: Handler, options = {}) =>
-      opened.commands.call(handlers.push(handler) - 1, options),
+      opened.commands.call(
+        handlers.includes(handler) ? handlers.indexOf(handler) : handlers.push(handler) - 1,
+        options,
+      ),
     ask: (handler: Handler, options = {}) =>
       opened.queries.call(handlers.push(handler) - 1, options),
   };
@@ -198,7 +198,7 @@ it('rejects changes by a query, by asynchronous code and by what outlives a comm
     await null;
     rows.set(2, 2);
   });
-  await rejects(late, commandFailed, 'synchronous');
+  await expect(late).rejects.toThrow('synchronous');
   const later: (() => unknown)[] = [];
   await t.run(({ rows }, { writes }) =>
     later.push(
@@ -249,8 +249,8 @@ it('lets a query start another one', async () => {
 it('pushes once for a handler that runs again and passes its key', async () => {
   const t = await open({ count: 0 });
   const mails = t.store.queue('mails', json());
-  const send = (idempotencyKey: string) =>
-    t.run((_, { writes }) => writes.push(mails, 1), { idempotencyKey });
+  const push = (_: unknown, { writes }: StoreCommandContext) => writes.push(mails, 1);
+  const send = (idempotencyKey: string) => t.run(push, { idempotencyKey });
   void t.queue.work(async (_, { key, attempt }) => {
     t.seen.push(await send(key));
     if (attempt === 1) throw new Error('fails after the command');
@@ -263,7 +263,7 @@ it('survives a command that overflows the stack', async () => {
   const t = await open({ count: 0 });
   const recurse = (): never => recurse();
   const [failed, next] = [t.run(recurse), t.run((state) => ++state.count)];
-  await rejects(failed, commandFailed, 'call stack');
+  await expect(failed).rejects.toThrow('call stack');
   expect(await next).toBe(1);
 });
 
@@ -430,10 +430,7 @@ it('applies an idempotency key once for ten minutes, on any instance', async () 
 it('lets a retry succeed after a bug has failed its idempotency key', async () => {
   const t = await open({ count: 0 });
   const once = { idempotencyKey: 'k' };
-  await rejects(
-    t.run((state) => Object(state).missing.field, once),
-    commandFailed,
-  );
+  await expect(t.run((state) => Object(state).missing.field, once)).rejects.toThrow(TypeError);
   expect(await t.run((state) => ++state.count, once)).toBe(1);
 });
 

@@ -21,7 +21,6 @@ function read({ cells, tree, total }: StateOf<typeof shape>, [kind, key]: Read):
 
 const reads = numbers(6).flatMap((kind) => numbers(4).map((key): Read => [kind, key]));
 const definition = machine({
-  strict: true,
   state: shape,
   commands: {
     change(state, changes: Change[]) {

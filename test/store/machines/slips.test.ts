@@ -1,4 +1,4 @@
-/** Mistakes that warn once, and that a strict machine rejects. */
+/** Mistakes that a machine rejects. */
 import * as fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
@@ -11,11 +11,10 @@ import { numbers, rejects, rig } from '../support/rig.ts';
 const shape = { entries: orderedMap<Key, unknown>(), log: list(), one: cell<unknown>(0) };
 type State = StateOf<typeof shape>;
 
-async function open(strict: boolean) {
-  const t = rig('native', {}, { strict: true });
+async function open() {
+  const t = rig();
   let generated = 0;
   const definition = machine({
-    strict,
     state: shape,
     inputs: {
       stamp: v.object({ user: v.string(), id: v.optional(v.number(), () => ++generated) }),
@@ -37,25 +36,14 @@ async function open(strict: boolean) {
     ...shop,
     definition,
     run: (script: (state: State) => unknown) => shop.commands.run(scripts.push(script) - 1),
-    texts: () => t.cluster.lines.map(({ text }) => text),
   };
 }
 
 describe('an idempotency key', () => {
   const options = { idempotencyKey: 'order-1' };
 
-  it('with another input gets the first result, and warns once', async () => {
-    const t = await open(false);
-    for (const user of ['ada', 'bob', 'eve'])
-      expect(await t.commands.echo(user, options)).toBe('ada');
-    const warning = expect.stringContaining('echo was reused with another input');
-    expect(t.texts()).toEqual([warning]);
-    await (await t.other.machine('shop', t.definition)).commands.echo('bob', options);
-    expect(t.texts()).toEqual([warning, warning]);
-  });
-
-  it('with another input is rejected by a strict machine, in the same commit and after a load', async () => {
-    const t = await open(true);
+  it('with another input is rejected, in the same commit and after a load', async () => {
+    const t = await open();
     const [first, second] = [t.commands.echo('ada', options), t.commands.echo('bob', options)];
     const neighbour = t.commands.echo('bob', { idempotencyKey: 'order-2' });
     await rejects(second, 'invalid-input', 'reused');
@@ -66,14 +54,14 @@ describe('an idempotency key', () => {
   });
 
   it('tells empty containers apart', async () => {
-    const { commands } = await open(true);
+    const { commands } = await open();
     await commands.echo({ items: [] }, options);
     for (const items of [{}, new Map(), new Set()])
       await rejects(commands.echo({ items }, options), 'invalid-input');
   });
 
   it('recognizes reordered properties, and an input before or after its schema', async () => {
-    const { commands } = await open(true);
+    const { commands } = await open();
     await commands.echo({ a: [1, 2], b: new Set('xy') }, options);
     await commands.echo({ b: new Set('yx'), c: undefined, a: [1, 2] }, options);
     await rejects(commands.echo({ a: [2, 1], b: new Set('xy') }, options), 'invalid-input');
@@ -91,23 +79,21 @@ describe('a change after set()', () => {
     cell: (state: State, value: object) => (state.one.value = value),
   };
 
-  it.each(Object.entries(stores))('is rejected for a %s, or warns once', async (_, store) => {
+  it.each(Object.entries(stores))('is rejected for a %s', async (_, store) => {
     const slip = (state: State) => {
       const value = { inner: { cents: 0 } };
       store(state, value);
       value.inner.cents++;
     };
-    const [strict, lenient] = [await open(true), await open(false)];
-    await rejects(strict.run(slip), 'read-only', 'after storing it');
+    const t = await open();
+    await rejects(t.run(slip), 'read-only', 'after storing it');
     expect(
-      await strict.run(({ entries, log, one }) => entries.size + log.length + Number(one.value)),
+      await t.run(({ entries, log, one }) => entries.size + log.length + Number(one.value)),
     ).toBe(0);
-    for (const _ of numbers(3)) await lenient.run(slip);
-    expect(lenient.texts()).toEqual([expect.stringContaining('after storing it')]);
   });
 
   it('is accepted if the object is set again, or its entry is replaced or deleted', async () => {
-    const t = await open(true);
+    const t = await open();
     await t.run(({ entries }) => {
       const [scratch, replaced, deleted] = [{ n: 0 }, { n: 0 }, { n: 0 }];
       for (; scratch.n < 3;) entries.set(++scratch.n, scratch);
@@ -117,35 +103,32 @@ describe('a change after set()', () => {
     expect(await t.run(({ entries }) => entries.get(2))).toEqual({ n: 2 });
   });
 
-  it('is found by sampling if it begins late', async () => {
-    const t = await open(false);
+  it('is found if it begins late', async () => {
+    const t = await open();
     const change = (by: number) => (state: State) => {
       const value = { n: 0 };
       state.entries.set('a', value);
       value.n += by;
     };
-    await Promise.all(numbers(200).map((at) => t.run(change(Number(at >= 100)))));
-    expect(t.texts()).toHaveLength(1);
+    await Promise.all(numbers(100).map(() => t.run(change(0))));
+    await rejects(t.run(change(1)), 'read-only');
   });
 });
 
 describe('range()', () => {
   it.each([{ prefx: 'a' }, { prefix: 7 }, 'a'])('notices the options %o', async (options) => {
-    const [strict, lenient] = [await open(true), await open(false)];
-    await rejects(strict.queries.range(options), 'invalid-config', 'entries');
-    const caught = strict.run(({ entries }) => {
+    const t = await open();
+    await rejects(t.queries.range(options), 'invalid-config', 'entries');
+    const caught = t.run(({ entries }) => {
       try {
         entries.range(options as never).next();
       } catch {}
     });
     await rejects(caught, 'invalid-config');
-    await lenient.run(({ entries }) => void entries.set('b', 1));
-    for (const _ of numbers(2)) expect(await lenient.queries.range(options)).toEqual(['b']);
-    expect(lenient.texts()).toEqual([expect.stringContaining('invalid option')]);
   });
 
   it('selects the keys with a prefix, within the other options', async () => {
-    const t = await open(true);
+    const t = await open();
     const text = fc.string({ unit: fc.constantFrom('a', 'b', '\0', '\uffff'), maxLength: 2 });
     const deepest = numbers(7).reduce<Key>((inner) => [inner], 'a');
     const part = fc.oneof(fc.constantFrom<Key>('a', 'aa', 1, ['a'], deepest));
@@ -198,22 +181,17 @@ it('warns about `prefix` in a Raft group, which ignores it and `strict`', () => 
 describe('a bug in a command', () => {
   const bug = (state: State) => (state.entries.get('missing') as { cents: number }).cents;
 
-  it('is logged once with its stack, and is a Refusal only without strict', async () => {
-    const [strict, lenient] = [await open(true), await open(false)];
+  it('is logged once with its stack, and is no Refusal', async () => {
+    const t = await open();
     for (const _ of numbers(2)) {
-      await expect(strict.run(bug)).rejects.toBeInstanceOf(TypeError);
-      await expect(lenient.run(bug)).rejects.toMatchObject({
-        name: 'Refusal',
-        code: 'command-failed',
-      });
+      await expect(t.run(bug)).rejects.toBeInstanceOf(TypeError);
     }
     const err = expect.objectContaining({ stack: expect.stringContaining('slips.test') });
-    for (const t of [strict, lenient])
-      expect(t.logged()).toEqual([{ err, machine: 'shop', command: 'run' }]);
+    expect(t.logged()).toEqual([{ err, machine: 'shop', command: 'run' }]);
   });
 
-  it('is no Refusal in a strict machine if it throws text or is asynchronous', async () => {
-    const t = await open(true);
+  it('is no Refusal if it throws text or is asynchronous', async () => {
+    const t = await open();
     const raise = (error: unknown) => () => {
       throw error;
     };
@@ -226,7 +204,7 @@ describe('a bug in a command', () => {
   });
 });
 
-it('warns about a change of shape, even in a strict machine, unless the field is retired or empty', async () => {
+it('warns about a change of shape, unless the field is retired or empty', async () => {
   const t = rig();
   const before = machine({
     state: { seats: map(), empty: map(), limits: { user: { max: 1 } }, theme: cell({ a: 1 }) },
@@ -234,7 +212,7 @@ it('warns about a change of shape, even in a strict machine, unless the field is
   });
   await (await t.other.machine('theatre', before)).commands.book();
   const warningsOf = async (state: Record<string, unknown>, retired: string[] = []) => {
-    const definition = machine({ strict: true, state, retired, commands: {} });
+    const definition = machine({ state, retired, commands: {} });
     for (const _ of numbers(2)) await t.store.machine('theatre', definition);
     return t.cluster.lines.splice(0).map(({ text }) => text);
   };
@@ -246,4 +224,10 @@ it('warns about a change of shape, even in a strict machine, unless the field is
   expect(
     await warningsOf({ seats, limits: { user: { max: 2, min: 0 } }, theme: cell({ a: 1, b: 2 }) }),
   ).toEqual([expect.stringContaining('limits.user.min'), expect.stringContaining('theme.b')]);
+});
+
+it('accepts only `strict: true`', async () => {
+  const define = (strict: boolean) => machine({ strict: strict as true, state: {}, commands: {} });
+  define(true);
+  await rejects(() => define(false), 'invalid-config', 'strict');
 });

@@ -33,7 +33,6 @@ interface Replica {
 }
 
 const ledger = machine({
-  strict: true,
   state: { counts: map<string, number>() },
   commands: {
     book: ({ counts }, effect: string) => void counts.set(effect, (counts.get(effect) ?? 0) + 1),

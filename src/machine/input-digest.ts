@@ -1,8 +1,8 @@
 /** Recognizes the input of a call with an idempotency key. Digests are stored, so they must never change. */
-import { isPlainObject } from '../../base/type-checks.ts';
-import { addHash, entryHash } from '../../machine/value-hash.ts';
-import { valueDepthMax } from '../../machine/value-writer.ts';
-import type { ByteString } from '../../primitives/byte-string.ts';
+import { QuorateError } from '../base/errors.ts';
+import { isPlainObject } from '../base/type-checks.ts';
+import { addHash, entryHash } from './value-hash.ts';
+import { valueDepthMax } from './value-writer.ts';
 
 const seeds = { call: 1, leaf: 2, array: 3, object: 4, map: 5, set: 6 } as const;
 
@@ -10,13 +10,18 @@ const seeds = { call: 1, leaf: 2, array: 3, object: 4, map: 5, set: 6 } as const
  * Ignores the order of properties and those that are undefined, which a client may change in a retry.
  * @returns undefined if the input cannot be stored
  */
-export function inputDigest(resultKey: ByteString, input: unknown): number | undefined {
+export function inputDigest(salt: string, input: unknown): number | undefined {
   try {
-    return entryHash(seeds.call, resultKey, digestOf(input, 0));
+    return entryHash(seeds.call, salt, digestOf(input, 0));
   } catch {
     // Either a schema converts this input, or encoding it reports the error.
     return undefined;
   }
+}
+
+export function reusedKey(command: string, details: Record<string, unknown> = {}): QuorateError {
+  const text = `an idempotencyKey of the command ${command} was reused with another input, so the command did not run: give each request its own key`;
+  return new QuorateError('invalid-input', text, { details });
 }
 
 function digestOf(value: unknown, depth: number): number {

@@ -2,7 +2,7 @@
  * Rejects assignments that would not be stored, such as `seats[7] = user` on a map. Freezing is not
  * enough, because code that is not in strict mode ignores a failed assignment.
  */
-import { QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../base/errors.ts';
 
 export function strictState(fields: object): Record<string, unknown> {
   const advice = (key: string): string =>
