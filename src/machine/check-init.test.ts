@@ -1,7 +1,7 @@
 /** Errors for invalid machine definitions from untyped programs. */
 import { expect, test } from 'vitest';
 import { machine } from './definition.ts';
-import { map } from './parts.ts';
+import { map, orderedMap } from './parts.ts';
 
 const untyped = (init: unknown): unknown => Reflect.apply(machine, undefined, [init]);
 const state = { values: map<string, number>() };
@@ -54,4 +54,16 @@ test.each([
 test('allows undefined commands', () => {
   const kept = { state, commands: { ...commands, later: undefined } };
   expect(() => untyped(kept)).not.toThrow();
+});
+
+test('a new version must say which data it drops', () => {
+  const from = machine({ state: { seats: map(), sold: 0 }, commands: {} });
+  const next = (state: Record<string, unknown>, more = {}) =>
+    machine({ version: 2, from, state, commands: {}, ...more });
+  const migrate = () => {};
+  expect(() => next({ bookings: map(), sold: 0 }, { migrate })).toThrow('omits the state field seats');
+  expect(() => next({ seats: map() })).toThrow('omits the state field sold');
+  expect(() => next({ seats: orderedMap(), sold: 0 })).toThrow('from kind map to ordered-map');
+  next({ bookings: map(), sold: 0 }, { retired: ['seats'] });
+  next({ seats: orderedMap(), sold: 0 }, { migrate });
 });

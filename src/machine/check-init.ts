@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../base/errors.ts';
 import { readOptions, wrongValue } from '../base/known-options.ts';
+import { Part } from './parts.ts';
 
 type Table = Readonly<Record<string, unknown>>;
 
@@ -39,6 +40,25 @@ export function readInit<Init>(given: Init): Init {
       if (run !== undefined && typeof run !== 'function')
         throw wrongValue(`${setting}.${name}`, run, 'a function');
   return init;
+}
+
+/** An active version cannot be rolled back, so it must say which data it drops. */
+export function checkKeptFields(
+  before: Table,
+  next: { readonly state: Table; readonly retired: readonly string[]; readonly migrate: unknown },
+): void {
+  const kindOf = (field: unknown): string => (field instanceof Part ? field.kind : 'plain value');
+  for (const [name, field] of Object.entries(before)) {
+    if (next.retired.includes(name)) continue;
+    if (!Object.hasOwn(next.state, name)) {
+      const text = `the new version omits the state field ${name}, which would delete its data: keep the field, or list it in \`retired\` and copy what you need in \`migrate\``;
+      throw invalid('retired', text);
+    }
+    const [was, is] = [kindOf(field), kindOf(next.state[name])];
+    if (was === is || next.migrate !== undefined) continue;
+    const text = `the new version changes the state field ${name} from kind ${was} to ${is}, so it would start empty: copy its data in \`migrate\`, or list it in \`retired\``;
+    throw invalid('retired', text);
+  }
 }
 
 function isTable(value: unknown): value is Table {

@@ -6,7 +6,7 @@
  * upgraded member runs the old version until the log activates the new one (see
  * `typed-machine.ts`), so all replicas switch at the same entry.
  */
-import { invalid, readInit } from './check-init.ts';
+import { checkKeptFields, invalid, readInit } from './check-init.ts';
 import type { MachineContext } from './context.ts';
 import { Part } from './parts.ts';
 import type {
@@ -62,7 +62,10 @@ export interface MachineInit<
   readonly changesKeptMax?: number;
   /** @hidden Has no effect: every machine is strict. Default true. */
   readonly strict?: true;
-  /** For `store.machine()`: removed fields whose stored data needs no warning. Default: none. */
+  /**
+   * Fields that were removed on purpose, and not renamed. A group's new version deletes their data after
+   * `migrate`, and `store.machine()` ignores it. Default: none.
+   */
   readonly retired?: readonly string[];
 }
 
@@ -148,6 +151,7 @@ export class MachineDefinition<
     this.prefill = init.prefill ?? true;
     this.changesKeptMax = init.changesKeptMax ?? changesKeptMaxDefault;
     this.retired = [...(init.retired || [])];
+    if (from !== undefined) checkKeptFields(from.state, this);
     this.queries = new Map(Object.entries(queries as Readonly<Record<string, DefinedQuery>>));
     this.commands = new Map(
       Object.entries(commands as Readonly<Record<string, DefinedCommand['run']>>).map(

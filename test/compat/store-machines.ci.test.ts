@@ -114,3 +114,29 @@ test.for(['the latest release', 'this release'])(
     ).toEqual([]);
   },
 );
+
+test('the first open of older state only records its shape, which the latest release ignores', async (context) => {
+  const checkout = await releasedCheckout(context, latestRelease);
+  const old: typeof current = await import(join(checkout, 'dist/src/store.js'));
+  const { endpoint: endpoints, stop } = await startServer([], {}, currentServer);
+  onTestFinished(stop);
+  const open = async (library: typeof current, fields: string[], roles: object) => {
+    const store = library.connectStore({ ...patientStore, endpoints, logger: silentLogger });
+    onTestFinished(() => store.close());
+    const run = (state: unknown, code: string) => new Function('state', code)(state);
+    const state = { ...Object.fromEntries(fields.map((name) => [name, library.map()])), roles };
+    return (await store.machine('m', library.machine({ state, commands: { run } }))).commands.run;
+  };
+  const first = await open(old, ['seats', 'unused'], { admin: true });
+  await first('state.seats.set(7, 1); state.unused.set(7, 1); delete state.roles.admin');
+  const upgraded = await open(current, ['seats', 'empty'], { admin: true });
+  expect(await upgraded('return state.roles')).toEqual({});
+  await expect(open(current, ['bookings', 'unused'], {})).rejects.toMatchObject({
+    code: 'wrong-machine',
+  });
+  // A field that is added during a rollback is not new afterwards.
+  const rolledBack = await open(old, ['seats', 'notes'], { admin: true });
+  expect(await rolledBack('state.notes.set(7, 1); return state.seats.size')).toBe(1);
+  const again = await open(current, ['seats', 'notes'], { admin: true, guest: true });
+  expect(await again('return state.roles')).toEqual({ guest: true });
+});

@@ -23,12 +23,14 @@ const one = machine({
 const two = machine({
   version: 2,
   from: one,
+  retired: ['old'],
   state: { kept: numbers() },
   commands: { touch: ({ kept }) => void kept.set(-1, 'touched') },
 });
 const refusing = machine({
   version: 2,
   from: one,
+  retired: ['old'],
   migrate(before) {
     before.old.clear();
     throw new Refusal('no', 'not now');

@@ -119,6 +119,7 @@ describe('a machine of version 2', () => {
     const failing = machine({
       version: 2,
       from: named,
+      retired: ['counts'],
       migrate(before) {
         before.names.push('half done');
         before.counts.clear();

@@ -10,6 +10,7 @@ import type { WriteBuffer } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Copy, Entry, Field } from './copy.ts';
 import type { Kept } from './kept-results.ts';
+import { type Shape, shapeKey } from './layout.ts';
 import { ReadSet } from './read-set.ts';
 
 export interface Change {
@@ -41,6 +42,8 @@ export class Batch {
   readonly results = new Map<ByteString, NewResult>();
   /** The `writes` of the commands that succeeded. */
   readonly writes: WriteBuffer[] = [];
+  /** Set if its commands have changed the machine's record. */
+  shape: Shape | undefined;
   readonly #core: Core;
   readonly #reads: ReadSet;
   #operations = 0;
@@ -136,6 +139,19 @@ export class Batch {
   rewriteResult(key: ByteString, kept: Kept): void {
     this.read(key, this.copy.results.get(key)?.revision ?? 0);
     this.keepResult(key, { ...kept, isRewritten: true });
+  }
+
+  /** Makes the commit depend on the machine's record. */
+  readShape(): void {
+    this.read(shapeKey, this.copy.shape?.revision ?? 0);
+  }
+
+  /** Stores the machine's record with the commit, if it differs. */
+  keepShape(shape: Shape): void {
+    if (shape === (this.shape ?? this.copy.shape?.fields)) return;
+    this.readShape();
+    if (this.shape === undefined) this.#operations++;
+    this.shape = shape;
   }
 
   /** Ends a command that succeeded. */

@@ -2,7 +2,6 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
 import { Refusal } from '../../machine/refusal.ts';
-import { RunChecks } from '../../machine/run-checks.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import type { FenceArgs } from '../../primitives/fence.ts';
 import { write } from '../../primitives/keys.ts';
@@ -26,6 +25,8 @@ export interface CommandInit extends Pick<MachineCall, 'holding' | 'mayUseMargin
   /** The encoded input. It is decoded for each run, because a run may change it. */
   readonly input: [Uint8Array];
   readonly key: IdempotencyKey | undefined;
+  /** Whether it is the command of `store.machine()` itself. */
+  readonly isOpening: boolean;
 }
 
 export class CommandCall extends MachineCall {
@@ -51,16 +52,20 @@ export class CommandCall extends MachineCall {
     this.outcome = key?.replay(batch);
     if (this.outcome !== undefined) return;
     const context = new CommandRun(core);
+    const scope = this.state.scopeOn(batch.copy, batch, batch);
     try {
-      this.outcome = this.#run(core, batch, context);
+      this.outcome = this.#run(core, scope, context);
       key?.keep(batch, this.outcome);
     } catch (error) {
       if (!(error instanceof QuorateError)) this.#bug = { error };
       this.outcome = { ok: false, error: failureOf(error) };
     }
     const writes = CommandRun.end(context);
-    if (this.outcome.ok) batch.keepCommand(writes);
-    else batch.undoCommand();
+    if (!this.outcome.ok) return batch.undoCommand();
+    batch.keepCommand(writes);
+    // Neither opening a machine that is empty, nor a command that only reads, creates anything.
+    const isOpening = this.#init.isOpening && batch.copy.head !== undefined;
+    if (batch.hasEffect || isOpening) batch.keepShape(scope.shape);
   }
 
   /** A run on a stale copy may throw for no fault of the command, so only the one that counts is logged. */
@@ -70,14 +75,8 @@ export class CommandCall extends MachineCall {
   }
 
   /** Only a `Refusal` is a decision. After any other error, a retry with the same key runs again. */
-  #run({ guard }: Core, batch: Batch, context: CommandRun): Outcome {
+  #run({ guard }: Core, scope: Scope, context: CommandRun): Outcome {
     const { state, handler, input } = this.#init;
-    const scope: Scope = {
-      copy: batch.copy,
-      batch,
-      reads: batch,
-      checks: new RunChecks('command'),
-    };
     guard.command = scope.checks;
     try {
       const value = state.run(scope, () => handler(state.fields, decodeValue(input[0]), context));

@@ -25,6 +25,7 @@ import {
   headKey,
   historyCondition,
   newGeneration,
+  shapeKey,
 } from './layout.ts';
 
 /** How long the outcome for an idempotency key is kept, and for how long at most while work holds it. */
@@ -76,6 +77,7 @@ export class Commit {
   changes(key: ByteString): boolean {
     const { changes, results, hasEffect } = this.#batch;
     if (key === headKey) return hasEffect;
+    if (key === shapeKey) return this.#batch.shape !== undefined;
     return changes.has(key) || this.#stamps.has(key) || results.has(key);
   }
 
@@ -92,13 +94,14 @@ export class Commit {
    * @throws QuorateError `too-many-operations`, `request-too-large`, or a format's rejection
    */
   encode(buffer: WriteBuffer): EncodedWrites | Promise<EncodedWrites> {
-    const { copy, changes, writes, hasEffect } = this.#batch;
+    const { copy, changes, writes, shape, hasEffect } = this.#batch;
     const { random } = this.#core.client.backend;
     const [prefix, data] = [this.#prefix, this.#dataPrefix];
     if (!hasEffect) return buffer.encode();
     for (const own of writes) buffer.absorb(own);
     for (const [key, { encoded }] of changes) buffer.setEncoded(data + key, encoded);
     for (const [key, kind] of this.#stamps) buffer.setEncoded(data + key, latin1Bytes(kind));
+    if (shape !== undefined) buffer.setEncoded(data + shapeKey, encodeValue(shape));
     const id = randomId(random);
     this.#encodeResults(buffer, id);
     buffer.setEncoded(prefix + commitFolder + id, empty);

@@ -20,6 +20,8 @@ import {
   generationLength,
   type Head,
   headKey,
+  type Shape,
+  shapeKey,
   ticketFolder,
 } from './layout.ts';
 
@@ -78,6 +80,8 @@ export class Copy {
   head: Head | undefined;
   /** The revisions of the recent commits by id, oldest first. */
   commits = new Map<string, number>();
+  /** Undefined in an empty machine, and in one that only 0.8 or older has opened. */
+  shape: { readonly fields: Shape; readonly revision: number } | undefined;
   readonly tickets = new Map<string, Ticket>();
   readonly results = new KeptResults();
   /** The number of entries, and their stored size. */
@@ -157,6 +161,10 @@ export class Copy {
       case folders.result:
       case folders.call:
         return this.results.take(latin1(key, folderAt), exists ? entryOf(kv, folderAt) : undefined);
+      case folders.shape:
+        if (latin1(key, folderAt) === shapeKey)
+          this.shape = exists ? { fields: decodeValue(kv.value) as Shape, revision } : undefined;
+        return;
       case folders.stamp:
         this.field(latin1(key, nameAt)).stamp = exists
           ? { kind: latin1(kv.value), revision }

@@ -13,9 +13,12 @@ import type { Batch } from './batch.ts';
 import { type Copy, type Entry, type Field, Undecodable } from './copy.ts';
 import { entryKey } from './layout.ts';
 import { fault, type Scope } from './scope.ts';
+import { completed, hasLaterProperties, written } from './shape.ts';
 
 export interface FieldInit extends Pick<Part<unknown>, 'kind' | 'entriesMax'> {
   readonly name: string;
+  /** That of a cell or plain value. */
+  readonly initial: unknown;
   /** @throws QuorateError `read-only` if no command or query is running */
   scope(): Scope;
 }
@@ -52,6 +55,10 @@ export class FieldTable implements CollectionTable {
     const frozen = freezeValue(value);
     const encoded = encodeValue(peekValue(frozen));
     this.#change(key, { value: frozen, encoded });
+    const scope = this.#init.scope();
+    if (!this.#hasLaterProperties(scope)) return;
+    scope.batch!.readShape();
+    scope.shape = written(scope.shape, name, value, this.#init.initial);
   }
 
   delete(key: Key): boolean {
@@ -92,23 +99,51 @@ export class FieldTable implements CollectionTable {
     return copy.field(this.#wireName).stamp !== undefined;
   }
 
-  /** The error if the field is stored as another kind. */
-  mismatch({ stamp }: Field): QuorateError | undefined {
-    const { name, kind } = this.#init;
-    if (stamp === undefined || stamp.kind === kind) return undefined;
-    const text = `the state field ${name} is stored as kind ${stamp.kind}, but defined as kind ${kind}: give the new field another name`;
-    return new QuorateError('wrong-machine', text, { details: { part: name } });
+  /** @throws QuorateError `wrong-machine` if the definition does not fit what is stored */
+  check(): void {
+    this.#field(this.#init.scope());
   }
 
-  fieldIn(copy: Copy): Field {
-    return copy.field(this.#wireName);
+  /** Whether a cell's stored value lacks a property that was declared later. */
+  get isIncomplete(): boolean {
+    if (!this.#hasLaterProperties(this.#init.scope())) return false;
+    const value = peekValue(this.#entry(0)?.value);
+    return !Object.is(this.#completed(value), value);
   }
 
   #field(scope: Scope): Field {
-    const field = this.fieldIn(scope.copy);
-    const mismatch = this.mismatch(field);
-    if (mismatch !== undefined) throw fault(scope, mismatch);
+    const { name, kind } = this.#init;
+    const field = scope.copy.field(this.#wireName);
+    const { stamp } = field;
+    if (stamp !== undefined && stamp.kind !== kind)
+      throw this.#misfit(
+        `the state field ${name} is stored as kind ${stamp.kind}, but defined as kind ${kind}: give the new field another name`,
+      );
+    // Older code may fill a dropped field at any time, so checking at the open is not enough.
+    for (const dropped of scope.shape.get(name)!.replaces) {
+      const old = scope.copy.field(wireName(dropped));
+      scope.reads?.read(old.stampKey, old.stamp?.revision ?? 0);
+      if (old.entries.size > 0)
+        throw this.#misfit(
+          `the state field ${name} is new, and the stored field ${dropped} has entries but is not defined: if it was renamed, restore its name, and otherwise list it in \`retired\``,
+        );
+    }
     return field;
+  }
+
+  #misfit(text: string): QuorateError {
+    const { name: part, scope } = this.#init;
+    return fault(scope(), new QuorateError('wrong-machine', text, { details: { part } }));
+  }
+
+  #hasLaterProperties({ shape }: Scope): boolean {
+    const { name, initial } = this.#init;
+    return typeof initial === 'object' && hasLaterProperties(shape.get(name)!);
+  }
+
+  #completed(value: unknown): unknown {
+    const { name, initial, scope } = this.#init;
+    return completed(value, initial, scope().shape.get(name)!.properties);
   }
 
   /** The field, for a read that depends on all of it. */
@@ -148,6 +183,10 @@ export class FieldTable implements CollectionTable {
       const text = `an entry of the state field ${this.#init.name} cannot be decoded: overwrite or delete it with a command`;
       throw fault(this.#init.scope(), new QuorateError('unsupported-value', text, value));
     }
-    return thawValue(value);
+    const thawed = thawValue(value);
+    if (!this.#hasLaterProperties(this.#init.scope())) return thawed;
+    const whole = this.#completed(thawed);
+    // The added parts belong to the definition.
+    return whole === thawed ? thawed : thawValue(freezeValue(whole));
   }
 }

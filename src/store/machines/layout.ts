@@ -8,6 +8,7 @@
  * | `control/ticket/ID` | the keys that a waiting process needs, how long to wait for it, and any earlier place that it keeps |
  * | `data/GENERATION/entry/FIELD/KEY` | an entry, in the codecs of typed machines; a cell or plain value has the key 0 |
  * | `data/GENERATION/stamp/FIELD` | the field's kind; rewritten when the field changes, so that a scan can depend on it |
+ * | `data/GENERATION/shape/fields` | the {@link Shape}: the fields and properties that definitions have declared |
  * | `data/GENERATION/result/COMMAND/KEY` | the outcome for an idempotency key, until it expires |
  * | `data/GENERATION/call/result/COMMAND/KEY` | the `CallRecord` of that outcome, if work has held it or it has its own lifetime |
  * | `data/GENERATION/call/ID` | the `CallRecord` that the other outcomes of a commit share |
@@ -39,7 +40,22 @@ export const folders = {
   stamp: 'stamp/',
   result: 'result/',
   call: 'call/',
+  shape: 'shape/',
 } as const;
+export const shapeKey = `${folders.shape}fields`;
+
+/** By field name. */
+export type Shape = ReadonlyMap<string, FieldShape>;
+
+export interface FieldShape {
+  /** The fields that its first definition dropped without retiring them. It may be one of them, renamed. */
+  readonly replaces: readonly string[];
+  /** The properties of its initial values, by path. */
+  readonly properties: ReadonlyMap<string, PropertyState>;
+}
+
+/** Declared with its field; declared later; or declared later, and then left out by a command that knew it. */
+export type PropertyState = 'first' | 'added' | 'deleted';
 
 export const generationLength = 8;
 const keyBytesMax = 1_024;

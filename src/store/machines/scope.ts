@@ -3,6 +3,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { RunChecks } from '../../machine/run-checks.ts';
 import type { Batch } from './batch.ts';
 import type { Copy } from './copy.ts';
+import type { Shape } from './layout.ts';
 import type { ReadSet } from './read-set.ts';
 
 /** One run of a command or query. */
@@ -13,6 +14,8 @@ export interface Scope {
   /** Undefined in a query that is not live. */
   readonly reads: Pick<ReadSet, 'read'> | undefined;
   readonly checks: RunChecks;
+  /** The machine's record, with what the running definition and the run have added. */
+  shape: Shape;
 }
 
 /** Fails the call, even if its handler catches the error. Returns the error, for the caller to throw. */

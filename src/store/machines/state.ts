@@ -6,12 +6,15 @@ import { strictState } from '../../machine/assignments.ts';
 import { checkedCollection } from '../../machine/checked-table.ts';
 import type { StateCell } from '../../machine/collections.ts';
 import { cell, Part } from '../../machine/parts.ts';
-import type { StateShape } from '../../machine/shape.ts';
+import { RunChecks } from '../../machine/run-checks.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
+import type { Batch } from './batch.ts';
 import type { Copy } from './copy.ts';
 import { FieldTable } from './field-table.ts';
+import type { Shape } from './layout.ts';
 import type { Scope } from './scope.ts';
+import { type Declaration, declared, initialOf } from './shape.ts';
 
 /** A cell, or a plain value, which is stored like one. */
 interface Single {
@@ -36,33 +39,52 @@ export class State {
   readonly #tables: FieldTable[] = [];
   readonly #singles: Single[] = [];
   readonly #drafts = new Map<Single, Draft>();
+  readonly #definition: Declaration;
+  /** The records that lack nothing of the definition. */
+  readonly #complete = new WeakSet<Shape>();
   #scope: Scope | undefined;
 
   /** @throws QuorateError `invalid-name`, `unsupported-value` */
-  constructor(shape: StateShape) {
+  constructor(definition: Declaration) {
+    this.#definition = definition;
     const fields = {};
-    for (const [name, declared] of Object.entries(shape)) {
-      const access = { __proto__: null, enumerable: true, ...this.#open(name, declared) };
+    for (const [name, field] of Object.entries(definition.state)) {
+      const access = { __proto__: null, enumerable: true, ...this.#open(name, field) };
       Object.defineProperty(fields, name, access);
     }
     this.fields = strictState(fields);
   }
 
-  /** @throws QuorateError `wrong-machine` if a field is stored as another kind */
-  checkKinds(copy: Copy): void {
-    for (const table of this.#tables) {
-      const mismatch = table.mismatch(table.fieldIn(copy));
-      if (mismatch !== undefined) throw mismatch;
-    }
+  /** The scope of a command, or of a query if there is no batch. */
+  scopeOn(copy: Copy, batch?: Batch, reads?: Scope['reads']): Scope {
+    const stored = batch?.shape ?? copy.shape?.fields;
+    const isComplete = stored !== undefined && this.#complete.has(stored);
+    const shape = isComplete ? stored : declared(stored, this.#definition, copy);
+    if (!isComplete && shape === stored) this.#complete.add(shape);
+    return { copy, batch, reads, shape, checks: new RunChecks(batch ? 'command' : 'query') };
   }
 
-  hasUnstoredValues(copy: Copy): boolean {
-    return this.#singles.some(({ table }) => !table.isStoredIn(copy));
+  /**
+   * Whether opening has anything to store.
+   * @throws QuorateError `wrong-machine`
+   */
+  needsOpening(copy: Copy): boolean {
+    const scope = this.scopeOn(copy);
+    const isRecordDue = copy.head !== undefined && scope.shape !== copy.shape?.fields;
+    return this.run(scope, () => {
+      for (const table of this.#tables) table.check();
+      const isDue = ({ table }: Single): boolean => !table.isStoredIn(copy) || table.isIncomplete;
+      return isRecordDue || this.#singles.some(isDue);
+    }) as boolean;
   }
 
   /** A command that stores the initial values, so that a release with other ones does not change the state. */
   readonly storeInitialValues = (): void => {
-    for (const single of this.#singles) this.#storeInitial(single);
+    for (const table of this.#tables) table.check();
+    for (const single of this.#singles) {
+      const { table, cell } = this.#storeInitial(single);
+      if (table.isIncomplete) table.set(0, cell.value);
+    }
   };
 
   /** Calls a handler, and returns a copy of its result. */
@@ -85,17 +107,23 @@ export class State {
     }
   }
 
-  #open(name: string, declared: unknown): PropertyDescriptor {
-    const part = declared instanceof Part ? declared : cell(declared);
+  #open(name: string, field: unknown): PropertyDescriptor {
+    const part = field instanceof Part ? field : cell(field);
     const { kind, entriesMax } = part;
-    const table = new FieldTable({ name, kind, entriesMax, scope: this.#currentScope });
+    const table = new FieldTable({
+      name,
+      kind,
+      entriesMax,
+      initial: initialOf(part),
+      scope: this.#currentScope,
+    });
     const collection = checkedCollection(name, part, table, () => this.#scope?.checks);
     this.#tables.push(table);
     if (kind !== 'cell') return { value: collection };
     const single = { table, cell: part.over(table) as StateCell<unknown> };
     const checked = collection as StateCell<unknown>;
     this.#singles.push(single);
-    if (part === declared) return { get: () => this.#storeInitial(single) && checked };
+    if (part === field) return { get: () => this.#storeInitial(single) && checked };
     return {
       get: () => (this.#currentScope().batch ? this.#draft(single).value : checked.value),
       set: (value: unknown) => {

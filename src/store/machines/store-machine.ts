@@ -7,7 +7,6 @@ import { latin1 } from '../../base/latin1.ts';
 import { callsFor } from '../../machine/call-wire.ts';
 import type { CommandCalls, InputOf, OutputOf, QueryCalls } from '../../machine/calls.ts';
 import type { MachineDefinition } from '../../machine/definition.ts';
-import { RunChecks } from '../../machine/run-checks.ts';
 import type { DefinedCommand, DefinitionFacts, StateShape } from '../../machine/shape.ts';
 import { checked } from '../../machine/standard-schema.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
@@ -39,7 +38,7 @@ import { MachineLog } from './machine-log.ts';
 import { type OpenMachine, openMachinesOf } from './open-machines.ts';
 import { runInLane } from './query-lane.ts';
 import type { ReadSet } from './read-set.ts';
-import { shapeChanges } from './shape-changes.ts';
+import { unrecordedChanges } from './shape.ts';
 import { State } from './state.ts';
 
 /** Options of a command of `store.machine()`. */
@@ -139,7 +138,7 @@ export class StoreMachine<
   private constructor(core: Core, name: string, definition: StoreDefinition) {
     const { commands, queries } = definition;
     this.#core = core;
-    this.#state = states.get(definition) ?? new State(definition.state);
+    this.#state = states.get(definition) ?? new State(definition);
     states.set(definition, this.#state);
     this.#log = new MachineLog(core, name, definition);
     this.#queryLane = new Lane(core.clock);
@@ -239,14 +238,14 @@ export class StoreMachine<
     // The copy may be another handle's, and older than this call.
     await follower.catchUp({ timeoutMs: this.#core.client.timeoutMs, ...limitsOf(deadline) });
     const { copy } = follower.latest!;
-    this.#state.checkKinds(copy);
-    for (const text of shapeChanges(definition, copy)) this.#log.warn(text);
-    if (!this.#state.hasUnstoredValues(copy)) return;
+    if (!this.#state.needsOpening(copy)) return;
+    if (copy.shape === undefined)
+      for (const text of unrecordedChanges(definition, copy)) this.#log.warn(text);
     const command = { name: '', schema: undefined, run: this.#state.storeInitialValues };
     await this.#command(command, undefined, limitsOf(deadline)).catch((err: unknown) => {
       if (!hasCode(err, 'no-space') && !hasCode(err, 'access-denied')) throw err;
       const text =
-        "could not store a machine's initial values; the first command that uses one stores it";
+        "could not store a machine's initial values and shape; later commands store them";
       this.#core.logger.info({ err, machine: this.#open.name }, text);
     });
   }
@@ -299,6 +298,7 @@ export class StoreMachine<
         handler,
         input,
         key,
+        isOpening,
         holding,
         mayUseMargin,
       },
@@ -347,7 +347,7 @@ export class StoreMachine<
   }
 
   #ask(query: Query, input: unknown, copy: Copy, reads?: ReadSet): unknown {
-    const scope = { copy, batch: undefined, reads, checks: new RunChecks('query') };
+    const scope = this.#state.scopeOn(copy, undefined, reads);
     return this.#state.run(scope, () => query(this.#state.fields, input));
   }
 }

@@ -210,6 +210,7 @@ test('takes a snapshot after a state machine migration, so that a restore does n
   const second = machine({
     version: 2,
     from: first,
+    retired: ['n'],
     migrate: ({ n }, state) => {
       state.total = n;
     },

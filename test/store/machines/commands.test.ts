@@ -453,7 +453,7 @@ it('rejects wrong arguments by name', async () => {
     'machine()',
   );
   await rejects(
-    store.machine('m', low.machine({ state: {}, commands, version: 2, from: first })),
+    store.machine('m', low.machine({ state: first.state, commands, version: 2, from: first })),
     'invalid-config',
     '`from`',
   );

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { compareKeys, type Key } from '../../../src/machine/key.ts';
 import type { StateOf } from '../../../src/machine/shape.ts';
-import { cell, list, machine, map, orderedMap, Refusal } from '../../../src/store.ts';
+import { cell, list, machine, orderedMap, Refusal } from '../../../src/store.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
@@ -202,28 +202,6 @@ describe('a bug in a command', () => {
       expect([error instanceof Error, error instanceof Refusal]).toEqual([true, false]);
     }
   });
-});
-
-it('warns about a change of shape, unless the field is retired or empty', async () => {
-  const t = rig();
-  const before = machine({
-    state: { seats: map(), empty: map(), limits: { user: { max: 1 } }, theme: cell({ a: 1 }) },
-    commands: { book: ({ seats, empty }) => void [seats.set(7, 'ada'), empty.set(1, 1).delete(1)] },
-  });
-  await (await t.other.machine('theatre', before)).commands.book();
-  const warningsOf = async (state: Record<string, unknown>, retired: string[] = []) => {
-    const definition = machine({ state, retired, commands: {} });
-    for (const _ of numbers(2)) await t.store.machine('theatre', definition);
-    return t.cluster.lines.splice(0).map(({ text }) => text);
-  };
-  const { seats, empty, ...others } = before.state;
-  expect(await warningsOf({ ...others, bookings: seats })).toEqual([
-    expect.stringContaining('field seats has'),
-  ]);
-  expect(await warningsOf(others, ['seats'])).toEqual([]);
-  expect(
-    await warningsOf({ seats, limits: { user: { max: 2, min: 0 } }, theme: cell({ a: 1, b: 2 }) }),
-  ).toEqual([expect.stringContaining('limits.user.min'), expect.stringContaining('theme.b')]);
 });
 
 it('accepts only `strict: true`', async () => {
