@@ -92,6 +92,7 @@ const behaviours = {
     'producer-retries',
     'prompt-stop-checks',
     'recovered-time',
+    'strict-groups',
   ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;
 

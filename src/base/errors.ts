@@ -43,6 +43,11 @@ export const errorCodes = {
     retryable: false,
     meaning: 'The plain values of a state are too large.',
   },
+  'command-failed': {
+    retryable: false,
+    meaning:
+      "A group's command threw an error without a code, or returned a promise. It has changed nothing.",
+  },
   'changes-compacted': {
     retryable: false,
     meaning:
@@ -431,18 +436,6 @@ export const errorCodes = {
   'gossip-unknown': {
     retryable: false,
     meaning: 'There is no such member, or no such query waiting for a response.',
-  },
-} as const satisfies Record<string, { retryable: boolean; meaning: string }>;
-
-/**
- * The library's own codes for a `Refusal`, the error that callers get when a command throws. Any
- * other code is defined by the application.
- */
-export const refusalCodes = {
-  'command-failed': {
-    retryable: false,
-    meaning:
-      'A command of the machine threw an error without a code, or returned a promise. It has changed nothing. This is a `Refusal`, not a `QuorateError`.',
   },
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;
 

@@ -2,7 +2,7 @@
  * What to do about each error: one sentence for `quorate explain` and for the reference page.
  * Length: one table, which is easier to read in one piece.
  */
-import { type ErrorCode, errorCodes, refusalCodes } from '../base/errors.ts';
+import { type ErrorCode, errorCodes } from '../base/errors.ts';
 import { etcdErrorCodes } from '../base/etcd-error-codes.ts';
 
 const fixRequest = 'Fix the request; retrying it unchanged will fail again.';
@@ -15,9 +15,7 @@ const fixDisk = 'Check the disk and the system log, then restart the member.';
 const replaceMember = 'Remove the member, and add it again with an empty directory.';
 const fixRejectedMember = 'Fix the configuration of the rejected member.';
 
-export const errorRemedies: Readonly<
-  Partial<Record<ErrorCode | keyof typeof refusalCodes, string>>
-> = {
+export const errorRemedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'command-failed':
     'Check the message and `cause`. For expected errors, throw a `Refusal` with your own code.',
   'bucket-failed': "If it persists, check the bucket's endpoint and the network.",
@@ -241,7 +239,7 @@ export const errorRemedies: Readonly<
 
 /** The input of scripts/error-reference.mjs. */
 export const documentedErrors = {
-  codes: { ...errorCodes, ...refusalCodes },
+  codes: errorCodes,
   etcdCodes: Object.keys(etcdErrorCodes),
   remedies: errorRemedies,
   genericRemedies: [fixRequest, retryLater, backOff],

@@ -1,11 +1,11 @@
 /** Every error has an explanation. */
 import { expect, it, vi } from 'vitest';
-import { errorCodes, refusalCodes } from '../base/errors.ts';
+import { errorCodes } from '../base/errors.ts';
 import { errorRemedies } from './error-remedies.ts';
 import { explainCommand } from './explain.ts';
 
 it('gives a remedy for every error', () => {
-  const codes = Object.keys({ ...errorCodes, ...refusalCodes });
+  const codes = Object.keys(errorCodes);
   expect(codes.filter((code) => !Object.hasOwn(errorRemedies, code))).toEqual([]);
 });
 

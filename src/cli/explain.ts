@@ -1,5 +1,5 @@
 /** `quorate explain`: what an error code means, and what to do about it. */
-import { errorCodes, refusalCodes } from '../base/errors.ts';
+import { errorCodes } from '../base/errors.ts';
 import { errorRemedies } from './error-remedies.ts';
 import { parseFlags } from './flags.ts';
 
@@ -9,9 +9,8 @@ export const explainUsage = `quorate explain CODE          explain an error code
   -md    print a Markdown table
   -json  print JSON`;
 
-const known = { ...errorCodes, ...refusalCodes };
-type Code = keyof typeof known;
-const codes = Object.keys(known).sort() as Code[];
+type Code = keyof typeof errorCodes;
+const codes = Object.keys(errorCodes).sort() as Code[];
 
 export async function explainCommand(args: readonly string[]): Promise<number> {
   const { flags, positionals } = parseFlags(args, { md: 'switch', json: 'switch' });
@@ -19,7 +18,7 @@ export async function explainCommand(args: readonly string[]): Promise<number> {
     console.log(errorTable());
     return 0;
   }
-  const unknown = positionals.filter((word) => !Object.hasOwn(known, word));
+  const unknown = positionals.filter((word) => !Object.hasOwn(errorCodes, word));
   if (unknown.length > 0) {
     console.error(
       `Unknown error code "${unknown[0]}". Run quorate explain to list all codes. The code ` +
@@ -34,17 +33,17 @@ export async function explainCommand(args: readonly string[]): Promise<number> {
 }
 
 function infoOf(code: Code) {
-  return { code, ...known[code], remedy: errorRemedies[code] };
+  return { code, ...errorCodes[code], remedy: errorRemedies[code] };
 }
 
 function explanation(code: Code): string {
-  return [code, known[code].meaning, errorRemedies[code] ?? ''].join('\n  ').trimEnd();
+  return [code, errorCodes[code].meaning, errorRemedies[code] ?? ''].join('\n  ').trimEnd();
 }
 
 /** All codes as one Markdown table. */
 function errorTable(): string {
   const rows = codes.map((code) => {
-    const { retryable, meaning } = known[code];
+    const { retryable, meaning } = errorCodes[code];
     const cells = [`\`${code}\``, meaning, retryable ? 'yes' : '', errorRemedies[code] ?? ''];
     return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
   });

@@ -13,17 +13,21 @@ export function ownValue(value: unknown): unknown {
   return value;
 }
 
-/** Converts what a command threw into the error that its caller receives. */
-export function refusalFrom(error: unknown): Refusal | QuorateError {
+/**
+ * Converts what a command threw into the error that its caller receives. Applications send a `Refusal` to
+ * their clients, so a bug must not become one.
+ */
+export function refusalFrom(error: unknown, isStrict = true): Refusal | QuorateError {
   if (error instanceof Refusal || error instanceof QuorateError) return error;
   // The stack limit differs between hosts, so continuing could make replicas diverge.
   if (error instanceof RangeError && /call stack/i.test(error.message)) throw error;
-  if (!(error instanceof Error)) return new Refusal('command-failed', String(error));
+  if (!(error instanceof Error)) return new QuorateError('command-failed', String(error));
   const code = has(error, 'code') ? error.code : undefined;
+  const isDeliberate = typeof code === 'string' && !(isStrict && code.startsWith('ERR_'));
   // The cause's stack shows the line that threw.
-  return new Refusal(typeof code === 'string' ? code : 'command-failed', error.message, {
-    cause: error,
-  });
+  return isDeliberate
+    ? new Refusal(code, error.message, { cause: error })
+    : new QuorateError('command-failed', error.message, { cause: error });
 }
 
 /** Detects an asynchronous result, which commands must not return. */

@@ -61,7 +61,9 @@ test('a new version must say which data it drops', () => {
   const next = (state: Record<string, unknown>, more = {}) =>
     machine({ version: 2, from, state, commands: {}, ...more });
   const migrate = () => {};
-  expect(() => next({ bookings: map(), sold: 0 }, { migrate })).toThrow('omits the state field seats');
+  expect(() => next({ bookings: map(), sold: 0 }, { migrate })).toThrow(
+    'omits the state field seats',
+  );
   expect(() => next({ seats: map() })).toThrow('omits the state field sold');
   expect(() => next({ seats: orderedMap(), sold: 0 })).toThrow('from kind map to ordered-map');
   next({ bookings: map(), sold: 0 }, { retired: ['seats'] });

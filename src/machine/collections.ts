@@ -18,10 +18,7 @@ export interface RangeOf<K> {
   readonly from?: BoundOf<K>;
   /** The exclusive end. Default: no upper bound. */
   readonly to?: BoundOf<K>;
-  /**
-   * Only the keys that start with this text, or with these elements. Only `store.machine()` supports it:
-   * a Raft group ignores it, with a warning. Default: all keys.
-   */
+  /** Only the keys that start with this text, or with these elements. Default: all keys. */
   readonly prefix?: K extends string ? string : K extends readonly Key[] ? readonly Key[] : never;
   /** Iterates in descending key order. Default false. */
   readonly reverse?: boolean;

@@ -38,6 +38,7 @@ export function migrated(
   { chain }: DefinitionFacts,
   { version, keepsPlain = false }: MigrationTarget,
   make: MakeState,
+  isStrict: boolean,
 ): MachineState {
   const steps = chain.filter(
     (each) => each.version > before.definition.version && each.version <= version,
@@ -46,9 +47,11 @@ export function migrated(
     const state = make(next, old);
     if (keepsPlain) state.takeOverPlain(old);
     try {
-      next.migrate?.(old.forCommands, state.forCommands);
+      old.run(isStrict ? 'source' : 'lenient', (source) =>
+        state.run(isStrict ? 'command' : 'lenient', (target) => next.migrate?.(source, target)),
+      );
     } catch (error) {
-      const { code, message } = refusalFrom(error);
+      const { code, message } = refusalFrom(error, isStrict);
       const text = `the migration to version ${next.version} failed: ${message}`;
       throw new Refusal(code, text, { cause: error });
     }

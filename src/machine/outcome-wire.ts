@@ -20,7 +20,8 @@ export function encodeOutcome(outcome: Outcome): Uint8Array {
   if (outcome.ok) return writer.byte(OK).value(outcome.value).take();
   const { error } = outcome;
   const coded = error instanceof Refusal || error instanceof QuorateError;
-  writer.byte(error instanceof QuorateError ? FAILED : REFUSED);
+  // Sessions have always kept a bug as a refusal, and clients of 0.8 know its code only there.
+  writer.byte(error instanceof QuorateError && error.code !== 'command-failed' ? FAILED : REFUSED);
   writer.value(coded ? error.code : 'command-failed').value(error.message);
   return writer.value(coded ? { ...error.details } : {}).take();
 }
@@ -39,7 +40,8 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   const [code, message] = [String(reader.value()), String(reader.value())];
   const details = reader.value() as Record<string, unknown>;
   reader.end();
-  if (kind === REFUSED) return { ok: false, error: new Refusal(code, message, { details }) };
+  if (kind === REFUSED && code !== 'command-failed')
+    return { ok: false, error: new Refusal(code, message, { details }) };
   // A later version may know codes that this one does not.
   const known: ErrorCode = Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : 'peer-failed';
   return { ok: false, error: new QuorateError(known, message, { details }) };

@@ -25,6 +25,37 @@ test('detects state machine commands that call Date.now() or other nondeterminis
   ]);
 });
 
+const readsIn = (code: string) => {
+  const run = new Function('state', 'input', code) as () => unknown;
+  return outsideReads(machine({ state: {}, commands: { run } })).map(({ reads }) => reads);
+};
+
+test.each([
+  ['return new Date', 'new Date'],
+  ['return globalThis.Date.now()', 'Date.now'],
+  ['return [...Date.now().toString()]', 'Date.now'],
+  ['return Temporal.Now.instant()', 'Temporal.Now'],
+  ['return "http://a" + Math.random()', 'Math.random'],
+  ['return /["]/.test(input) ? Math.random() : "a"', 'Math.random'],
+  ['return `a$' + '{`b$' + '{{}.c}` + Date.now()}`', 'Date.now'],
+  ['return randomUUID()', 'randomUUID'],
+  ['return (0, crypto_1.randomBytes)(16)', 'randomBytes'],
+])('finds the read in %s', (code, reads) => {
+  expect(readsIn(code)).toEqual([reads]);
+});
+
+test.each([
+  'throw new Error("do not use Date.now()")',
+  'return `no Math.random() in $' + '{input}, nor new Date()`',
+  'return /Date.now/.test(input)',
+  'return [input.randomBytes, input.Date.now, input.performance.now, input.dueDate()]',
+  'const randomUUID = () => state.next++; return randomUUID()',
+  'function randomUUID() {} return randomUUID()',
+  'return [randomUUID(input), randomBytes(input, 16), new Date(input), new DateRange()]',
+])('finds no read in %s', (code) => {
+  expect(readsIn(code)).toEqual([]);
+});
+
 test('detects async commands', () => {
   const { commands } = machine({
     state: { count: 0 },

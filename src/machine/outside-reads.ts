@@ -1,8 +1,9 @@
 /**
  * Detects commands that use the real clock or randomness, which would make replicas diverge, and
  * commands that are `async`. It inspects the source text, which catches most cases and costs
- * nothing while commands run.
+ * nothing while commands run. A finding rejects the command's calls, so a doubtful one does not count.
  */
+import { QuorateError } from '../base/errors.ts';
 import type { DefinitionFacts } from './shape.ts';
 
 /** A nondeterministic call in a command, and the context property to use instead. */
@@ -12,19 +13,66 @@ export interface OutsideRead {
   readonly instead: 'time' | 'random';
 }
 
-const clock = /\bDate\.now\b|\bnew Date(\(\s*\)|\b(?!\s*\())|\bperformance\.now\b/;
-const dice = /\bMath\.random\b|\brandomUUID\b|\bgetRandomValues\b|\brandomBytes\b/;
-const comment = /\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*$/gm;
+/** Not a property of something else, nor the end of a longer name. */
+const start = String.raw`(?<![\w$]|(?<!globalThis|global|\.\.)\.)`;
+/** Compilers call an imported function as `(0, module.name)(…)`. */
+const call = String.raw`\)?\s*\(\s*`;
+const clock = new RegExp(
+  String.raw`${start}(?:Date\.now\b|(?:new )?Date\(\s*\)|new Date\b(?!\s*[(.])|Temporal\.Now\b|process\.hrtime\b)|\bperformance\.now(?=\()`,
+);
+/** A helper of the same name would need the context as its argument. */
+const dice = new RegExp(
+  String.raw`${start}Math\.random\b|\b(?:randomUUID(?=${call}\))|random(?:Bytes|Int)(?=${call}\d[\d_, ]*\))|getRandomValues(?=${call}new ))`,
+);
+
+const token =
+  /\/\*[\s\S]*?\*\/|\/\/.*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|(?<=(?:[(,=:!&|?[>]|return)\s*)\/(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n])+\/|[\s\S]/y;
+const templateText = /(?:\\[\s\S]|[^`\\])*?(?:`|\$\{)|[\s\S]*/y;
 
 export function outsideReads({ commands }: Pick<DefinitionFacts, 'commands'>): OutsideRead[] {
   return [...commands.values()].flatMap(({ name, run }) => {
-    const text = String(run).replace(comment, '');
+    const code = codeOf(String(run));
     const found = (pattern: RegExp, instead: OutsideRead['instead']): OutsideRead[] => {
-      const reads = pattern.exec(text)?.[0];
-      return reads === undefined ? [] : [{ command: name, reads, instead }];
+      const reads = pattern.exec(code)?.[0];
+      const isOutside = reads !== undefined && !isLocal(reads, code);
+      return isOutside ? [{ command: name, reads, instead }] : [];
     };
     return [...found(clock, 'time'), ...found(dice, 'random')];
   });
+}
+
+export function outsideReadError({ command, reads, instead }: OutsideRead): QuorateError {
+  const text = `the command ${command} uses ${reads}, which differs between members and on replay, so it was not run: use \`${instead}\` from its context, in a new version that lists the command in \`changed\``;
+  return new QuorateError('invalid-config', text, { details: { command, reads } });
+}
+
+/** Whether the command itself defines the function that it calls. */
+function isLocal(reads: string, code: string): boolean {
+  const definition = String.raw`\bfunction\s+${reads}\b|\b${reads}\s*(?:=(?!=)|[,}])|\b${reads}\(\)\s*\{`;
+  return /^\w+$/.test(reads) && new RegExp(definition).test(code) && !/\bcrypto\b/.test(code);
+}
+
+/** The source without comments, regular expressions and the text of strings. */
+function codeOf(source: string): string {
+  let code = '';
+  let at = 0;
+  const take = (pattern: RegExp): string => {
+    pattern.lastIndex = at;
+    const [text] = pattern.exec(source)!;
+    at += text.length;
+    return text;
+  };
+  /** For each open brace, whether it began an expression in a template. */
+  const braces: boolean[] = [];
+  while (at < source.length) {
+    const text = take(token);
+    const entersText = text === '`' || (text === '}' && braces.pop() === true);
+    if (text === '{') braces.push(false);
+    if (entersText && take(templateText).endsWith('${')) braces.push(true);
+    const isComment = /^\/[/*]/.test(text);
+    code += isComment ? ' ' : entersText || text.length > 1 ? '""' : text;
+  }
+  return code;
 }
 
 /** Lists the `async` commands. Replicas cannot wait, so they reject every call to one. */

@@ -1,8 +1,7 @@
 /** Checks the options of `range()`, and turns them into bounds. */
 import type { QuorateError } from '../base/errors.ts';
-import { readOptions } from '../base/known-options.ts';
+import { readOptions, wrongValue } from '../base/known-options.ts';
 import { warnOnce } from '../base/warnings.ts';
-import { invalid } from './check-init.ts';
 import { compareKeys, type Key, keyDepthMax } from './key.ts';
 import type { ScanRange } from './key-tree.ts';
 import type { CollectionTable } from './table.ts';
@@ -21,7 +20,7 @@ export function scanRangeOf(options: RangeOptions, table: CollectionTable): Scan
   if (table.invalidRange === undefined) {
     if (prefix !== undefined)
       warnOnce(
-        'range() ignores `prefix` in a Raft group, and lists other keys too: use `from` and `to`',
+        "range() ignores `prefix` in a group's commands that were logged before release 0.9 was activated: until then, use `from` and `to`",
       );
     return range;
   }
@@ -33,7 +32,7 @@ export function scanRangeOf(options: RangeOptions, table: CollectionTable): Scan
   }
   if (typeof prefix === 'string' || Array.isArray(prefix)) return withinPrefix(range, prefix);
   if (prefix !== undefined)
-    table.invalidRange(invalid('prefix', '`prefix` must be a string or an array'));
+    table.invalidRange(wrongValue('prefix', prefix, 'a string or an array'));
   return range;
 }
 

@@ -11,8 +11,7 @@ export interface RefusalFacts {
 
 /**
  * The error with which a command is rejected. A command that throws is rolled back, and its local
- * or remote caller receives a `Refusal`. Other errors are converted to one that has their code, or
- * `command-failed`.
+ * or remote caller receives a `Refusal`. A bug, such as a `TypeError`, never becomes one.
  *
  * @example
  * ```ts

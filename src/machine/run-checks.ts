@@ -92,13 +92,13 @@ export class RunChecks {
   /** Returns a function that gives the number of an entry's last write, or 0. */
   #lastWrites(): (entry: Watched) => number {
     const written = keyTree<number>();
-    const cleared = new Map<Field, number>();
+    const cleared = new Map<string, number>();
     for (const [at, { field, key }] of this.#writes.entries())
-      if (key === undefined) cleared.set(field, at + 1);
+      if (key === undefined) cleared.set(field.name, at + 1);
       else written.set([field.name, key], at + 1);
     return ({ field, key }) => {
       const last = written.get([field.name, key]);
-      return Math.max(last === absent ? 0 : last, cleared.get(field) ?? 0);
+      return Math.max(last === absent ? 0 : last, cleared.get(field.name) ?? 0);
     };
   }
 }

@@ -9,9 +9,13 @@ import { addProperty } from '../base/prototypes.ts';
 import type { FieldHash } from '../engine/group/machine.ts';
 import type { StoreRange } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
+import { strictState } from './assignments.ts';
+import { checkedCollection } from './checked-table.ts';
+import { freezeValue, thawValue } from './frozen-value.ts';
 import type { Change, Journal } from './journal.ts';
 import { MemoryTable } from './memory-table.ts';
 import { Part } from './parts.ts';
+import { RunChecks } from './run-checks.ts';
 import type { DefinitionFacts } from './shape.ts';
 import type { StoredFacts } from './stored-state.ts';
 import { StoredTable } from './stored-table.ts';
@@ -40,9 +44,14 @@ export class MachineState {
   #plain: readonly Uint8Array[];
   /** `#plain` holds these very arrays until a command changes the value. */
   readonly #initialPlain: readonly Uint8Array[];
-  /** The state object passed to commands. */
-  readonly forCommands: Record<string, unknown> = {};
-  #forQueries: Record<string, unknown> | undefined;
+  /** The state object of commands from before `strict-groups`. It holds the plain values. */
+  readonly #lenient: Record<string, unknown> = {};
+  readonly #strict: Record<string, unknown>;
+  /** The state object passed to queries: read-only collections and copies of the plain values. */
+  readonly forQueries: Record<string, unknown>;
+  /** The plain values that queries have read since they last changed, as `freezeValue` returns them. */
+  #frozenPlain: unknown[] = [];
+  #checks: RunChecks | undefined;
 
   /**
    * @param before the previous version's state; collections of the same name and kind are shared
@@ -55,6 +64,7 @@ export class MachineState {
     this.definition = definition;
     this.#storage = storage;
     const entries = Object.entries(definition.state);
+    const [strict, forQueries] = [{}, {}];
     const generation = before === undefined ? 0 : definition.version;
     for (const [name, part] of entries) {
       if (!(part instanceof Part)) continue;
@@ -69,26 +79,54 @@ export class MachineState {
       const table = same ? known.table : made();
       const collection: unknown = part.over(table);
       this.#parts.set(name, { part, table, collection });
-      const property = { __proto__: null, value: collection, enumerable: true };
-      Object.defineProperty(this.forCommands, name, property);
+      addField(this.#lenient, name, { value: collection });
+      const value = checkedCollection(name, part, table, () => this.#checks);
+      for (const fields of [strict, forQueries]) addField(fields, name, { value });
     }
     this.#plainNames = entries.filter(([, part]) => !(part instanceof Part)).map(([name]) => name);
     this.#plain = this.#plainNames.map((name) => encodeValue(definition.state[name]));
     this.#initialPlain = [...this.#plain];
-    for (const name of this.#plainNames) addProperty(this.forCommands, name, undefined);
+    for (const [at, name] of this.#plainNames.entries()) {
+      addProperty(this.#lenient, name, undefined);
+      const set = (value: unknown): void => {
+        this.#lenient[name] = value;
+      };
+      addField(strict, name, { get: () => this.#lenient[name], set });
+      addField(forQueries, name, { get: () => this.#readPlain(name, at) });
+    }
     this.#setPlain();
-    Object.seal(this.forCommands);
+    Object.seal(this.#lenient);
+    this.#strict = strictState(strict);
+    this.forQueries = strictState(forQueries);
   }
 
-  /** The state object passed to queries: read-only collections and copies of the plain values. */
-  get forQueries(): Record<string, unknown> {
-    if (this.#plainNames.length === 0) return this.forCommands;
-    if (this.#forQueries === undefined) {
-      const copy = { ...this.forCommands };
-      for (const [i, name] of this.#plainNames.entries()) copy[name] = decodeValue(this.#plain[i]!);
-      this.#forQueries = Object.freeze(copy);
+  /**
+   * Calls a handler with its state object. Only a `command` fails for a change that would be lost: the
+   * `source` of a migration may be changed and stored elsewhere.
+   */
+  run<Result>(
+    role: 'command' | 'query' | 'source' | 'lenient',
+    handler: (state: unknown) => Result,
+  ): Result {
+    if (role === 'lenient') return handler(this.#lenient);
+    const [outer, checks] = [this.#checks, new RunChecks(role === 'command' ? role : 'query')];
+    this.#checks = checks;
+    try {
+      const result = handler(role === 'query' ? this.forQueries : this.#strict);
+      checks.finish();
+      return result;
+    } catch (error) {
+      throw checks.fault ?? error;
+    } finally {
+      this.#checks = outer;
     }
-    return this.#forQueries;
+  }
+
+  #readPlain(name: string, at: number): unknown {
+    this.#frozenPlain[at] ??= freezeValue(decodeValue(this.#plain[at]!));
+    const value = thawValue(this.#frozenPlain[at]);
+    if (typeof value !== 'object' || value === null) return value;
+    return this.#checks?.read({ name }, 0, value) ?? value;
   }
 
   get hasPlain(): boolean {
@@ -121,7 +159,7 @@ export class MachineState {
    */
   takeOverPlain(before: MachineState): void {
     this.#plain = this.#plainNames.map((name, i) =>
-      before.#plainNames.includes(name) ? encodeValue(before.forCommands[name]) : this.#plain[i]!,
+      before.#plainNames.includes(name) ? encodeValue(before.#lenient[name]) : this.#plain[i]!,
     );
     this.#setPlain();
   }
@@ -133,7 +171,7 @@ export class MachineState {
     let bytes = 0;
     const plain = this.#plainNames.map((part, i) => {
       const before = this.#plain[i]!;
-      const encoded = encodeValue(this.forCommands[part]);
+      const encoded = encodeValue(this.#lenient[part]);
       bytes += encoded.length;
       if (equalBytes(before, encoded)) return before;
       changes.push({ part, key: undefined, value: decodeValue(encoded), removed: false });
@@ -146,7 +184,7 @@ export class MachineState {
       );
     }
     this.#plain = plain;
-    if (changes.length > 0) this.#forQueries = undefined;
+    if (changes.length > 0) this.#frozenPlain = [];
     return changes;
   }
 
@@ -223,9 +261,14 @@ export class MachineState {
   }
 
   #setPlain(): void {
-    this.#forQueries = undefined;
+    this.#frozenPlain = [];
     for (const [i, name] of this.#plainNames.entries()) {
-      this.forCommands[name] = decodeValue(this.#plain[i]!);
+      this.#lenient[name] = decodeValue(this.#plain[i]!);
     }
   }
+}
+
+function addField(state: object, name: string, access: PropertyDescriptor): void {
+  const property = { __proto__: null, enumerable: true, ...access };
+  Object.defineProperty(state, name, property);
 }

@@ -8,7 +8,9 @@
  */
 
 import { assert } from '../base/assert.ts';
+import { hasBehaviour } from '../base/behaviours.ts';
 import { QuorateError } from '../base/errors.ts';
+import { noFeatures } from '../base/features.ts';
 import { withAdditions } from '../base/prototypes.ts';
 import type { WarningLogger } from '../base/warnings.ts';
 import type {
@@ -27,6 +29,7 @@ import { ChangeHistory } from './change-history.ts';
 import { decodeEntry, type TypedEntry } from './command-wire.ts';
 import { CommandScope } from './context.ts';
 import { Journal } from './journal.ts';
+import { answerOfCall, repeatedAnswer } from './kept-answer.ts';
 import { type CommandCheck, foreignCommand, versionRefusal } from './known-commands.ts';
 import { checkFacts, knownVersion } from './known-versions.ts';
 import { forgetLocalFailure, throwLocalFailure } from './local-failure.ts';
@@ -39,7 +42,6 @@ import {
 import { type MigrationTarget, migrated } from './migration.ts';
 import { decodeOutcome, encodeOutcome } from './outcome-wire.ts';
 import { partsOf } from './part-metadata.ts';
-import { Refusal } from './refusal.ts';
 import { commandSkipper } from './removed-commands.ts';
 import type { DefinitionFacts, StateShape } from './shape.ts';
 import { MachineState } from './state.ts';
@@ -96,6 +98,8 @@ export class TypedMachine<
 
   /** @internal Set by the group, to reject commands that other members lack. */
   gate: CommandCheck | undefined;
+  /** @internal Set by the simulator, which reports the line that reads the real clock. */
+  isSimulated = false;
 
   /** Use {@link MachineDefinition.create}. */
   constructor(
@@ -143,10 +147,10 @@ export class TypedMachine<
    * Dry-runs the migration to a later version on the current state, then rolls it back.
    * @returns the error, if any; also available as {@link failedMigration}
    */
-  tryVersion(target: MigrationTarget): Error | undefined {
+  tryVersion(target: MigrationTarget, isStrict = true): Error | undefined {
     this.#journal.begin();
     try {
-      this.#migrated(target).keepPlain();
+      this.#migrated(target, isStrict).keepPlain();
       this.#versions.failure = undefined;
     } catch (error) {
       this.#versions.failure = error as Error;
@@ -194,7 +198,7 @@ export class TypedMachine<
   ask(name: string, input: unknown): unknown {
     const query = this.#state.definition.queries.get(name);
     if (query !== undefined) {
-      const value = query(this.#state.forQueries, input);
+      const value = this.#state.run('query', (state) => query(state, input));
       // Values from collections are already immutable or copied, but other state fields are not.
       return this.#state.hasPlain ? ownValue(value) : value;
     }
@@ -229,6 +233,16 @@ export class TypedMachine<
 
   decodeOutcome(bytes: Uint8Array): Outcome {
     return decodeOutcome(bytes);
+  }
+
+  /** @internal */
+  answerToKeep(command: Uint8Array, outcome: Uint8Array, context: CommandContext): Uint8Array {
+    return isStrictAt(context) ? answerOfCall(command, outcome) : outcome;
+  }
+
+  /** @internal */
+  repeat(command: Uint8Array, answer: Uint8Array): Outcome | string {
+    return repeatedAnswer(command, answer);
   }
 
   apply(command: Uint8Array, context: CommandContext): Outcome {
@@ -346,8 +360,8 @@ export class TypedMachine<
     return new MachineState(definition, parts, before);
   };
 
-  #migrated(target: MigrationTarget): MachineState {
-    return migrated(this.#state, this.definition, target, this.#make);
+  #migrated(target: MigrationTarget, isStrict: boolean): MachineState {
+    return migrated(this.#state, this.definition, target, this.#make, isStrict);
   }
 
   /** Returns whether this was the last frame. */
@@ -390,9 +404,11 @@ export class TypedMachine<
     const scope = new CommandScope(this.#seed, context);
     this.#journal.begin();
     try {
-      return this.#keep(entry.name, context, command!.run(state.forCommands, entry.input, scope));
+      const role = isStrictAt(context) ? 'command' : 'lenient';
+      const value = state.run(role, (fields) => command!.run(fields, entry.input, scope));
+      return this.#keep(entry.name, context, value);
     } catch (error) {
-      return this.#undo(error);
+      return this.#undo(error, context);
     }
   }
 
@@ -402,7 +418,7 @@ export class TypedMachine<
     if (isThenable(value)) {
       // Commands must be synchronous, so the promise is discarded. Avoid an unhandled rejection.
       value.then(ignore, ignore);
-      throw new Refusal('command-failed', 'a command cannot wait');
+      throw new QuorateError('command-failed', 'a command cannot wait');
     }
     const outcome = { ok: true, value: ownValue(value) } as const;
     const plain = this.#state.keepPlain();
@@ -414,10 +430,10 @@ export class TypedMachine<
   }
 
   /** Rolls back a command that threw. */
-  #undo(error: unknown): Outcome {
+  #undo(error: unknown, context: CommandContext): Outcome {
     this.#rollBack();
     throwLocalFailure();
-    return { ok: false, error: refusalFrom(error) };
+    return { ok: false, error: refusalFrom(error, isStrictAt(context)) };
   }
 
   #rollBack(): void {
@@ -445,17 +461,22 @@ export class TypedMachine<
     const before = this.#state;
     this.#journal.begin();
     try {
-      this.#state = this.#migrated(target);
+      this.#state = this.#migrated(target, isStrictAt(context));
       this.#keep('migrate', context, undefined);
     } catch (error) {
       this.#state = before;
       this.#versions.failure = refusalFrom(error);
-      return this.#undo(error);
+      return this.#undo(error, context);
     }
     this.kept?.drop(this.#state.droppedOf(before));
     this.#versions.raise(version, context.index);
     return { ok: true, value: version };
   }
+}
+
+/** Each entry says which rules it follows, so that a replay gives the same state. */
+function isStrictAt({ features = noFeatures }: CommandContext): boolean {
+  return hasBehaviour(features, 'strict-groups');
 }
 
 const ignore = (): void => {};

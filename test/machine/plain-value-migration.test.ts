@@ -71,7 +71,7 @@ describe('a newly activated state machine version', () => {
       from: machine({
         version: 2,
         from: first,
-        retired: ['orders'],
+        retired: ['orders', 'open'],
         state: { seatsLeft: 0, guests: [] as string[] },
         migrate(_before, state) {
           state.seatsLeft += 100;

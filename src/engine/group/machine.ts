@@ -200,6 +200,10 @@ export interface Machine {
    */
   encodeOutcome?(outcome: Outcome): Uint8Array;
   decodeOutcome?(bytes: Uint8Array): Outcome;
+  /** @internal What a session keeps for a command's encoded outcome. Default: just that. */
+  answerToKeep?(command: Uint8Array, outcome: Uint8Array, context: CommandContext): Uint8Array;
+  /** @internal The outcome for a retry, or the command's name if the kept answer is another command's. */
+  repeat?(command: Uint8Array, answer: Uint8Array): Outcome | string;
   /**
    * Handles a remote client's query and must not modify the state. Called once a linearizable read
    * is safe, or immediately for a local read.

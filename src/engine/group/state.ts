@@ -8,7 +8,7 @@ import { type Features, noFeatures } from '../../base/features.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
 import type { GroupId } from '../ids.ts';
-import type { Envelope } from './envelope.ts';
+import type { Envelope, SessionMark } from './envelope.ts';
 import { readFeatures, writeFeatures } from './feature-names.ts';
 import type { CommandContext, Machine, Outcome, Position } from './machine.ts';
 import { decodeFor, encodeFor } from './outcome-codec.ts';
@@ -50,12 +50,29 @@ export class GroupState {
       return { ok: false, error: new QuorateError('stale-term', text, { details }) };
     }
     if (session === undefined) return machine.apply(body, context);
+    return this.#applyOnce(machine, body, context, session);
+  }
+
+  #applyOnce(
+    machine: Machine,
+    body: Uint8Array,
+    context: CommandContext,
+    session: SessionMark,
+  ): Outcome {
     const known = this.sessions.lookUp(session);
-    if (known.type === 'answered') return decodeFor(machine, known.answer);
     if (known.type === 'expired') return expired;
-    const outcome = machine.apply(body, context);
-    this.sessions.keep(session, keptAnswer(machine, outcome));
-    return outcome;
+    if (known.type === 'new') {
+      const outcome = machine.apply(body, context);
+      const answer = keptAnswer(machine, outcome);
+      this.sessions.keep(session, machine.answerToKeep?.(body, answer, context) ?? answer);
+      return outcome;
+    }
+    const repeated = machine.repeat?.(body, known.answer) ?? decodeFor(machine, known.answer);
+    if (typeof repeated !== 'string') return repeated;
+    if (session.sequence !== 1) return reusedSequence;
+    // An idempotency key is a session of one call, and each command has its own keys.
+    const own = { client: `${session.client}\0${repeated}`, sequence: 1 };
+    return this.#applyOnce(machine, body, context, own);
   }
 
   /** Encodes a point-in-time copy of the state, in chunks that can be read later. */
@@ -155,6 +172,14 @@ const expired: Outcome = {
     'session-expired',
     "the session expired, so the command's original outcome is unknown; this attempt was not applied",
     { maybeApplied: true },
+  ),
+};
+
+const reusedSequence: Outcome = {
+  ok: false,
+  error: new QuorateError(
+    'invalid-input',
+    "the session's sequence number was used for another command, so this one did not run: give each call its own number",
   ),
 };
 

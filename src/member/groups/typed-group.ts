@@ -10,7 +10,12 @@ import { callsFor } from '../../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
 import type { Changes } from '../../machine/change-history.ts';
 import type { AnyDefinition } from '../../machine/definition.ts';
-import { asyncCommands, outsideReads } from '../../machine/outside-reads.ts';
+import {
+  asyncCommands,
+  type OutsideRead,
+  outsideReadError,
+  outsideReads,
+} from '../../machine/outside-reads.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
 import { whenResolved } from '../../ports/when-resolved.ts';
 import { type BackupOptions, backupOptionNames } from '../backup/backups.ts';
@@ -93,6 +98,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   readonly queries: QueryCalls<Definition, QueryOptions>;
   readonly #typedHost: TypedGroupHost;
   readonly #gate: CommandGate;
+  readonly #outsideReads: readonly (OutsideRead & { readonly version: number })[];
   #ended = false;
 
   constructor(init: {
@@ -110,11 +116,9 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     this.queries = callsFor(definition.queries.keys(), (name, input, options) =>
       this.#query(name, input, options as QueryOptions | undefined),
     ) as QueryCalls<Definition, QueryOptions>;
-    for (const { command, reads, instead } of outsideReads(definition)) {
-      const fields = { group: init.name, command, reads };
-      const text = `a command reads a nondeterministic value: use \`${instead}\` from its context instead`;
-      init.host.logger.warn(fields, text);
-    }
+    this.#outsideReads = definition.chain.flatMap((each) =>
+      outsideReads(each).map((read) => ({ ...read, version: each.version })),
+    );
     for (const command of asyncCommands(definition)) {
       const text =
         'a command is `async`, so every call to it will fail: commands must be synchronous';
@@ -122,7 +126,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     }
     const raising = new VersionRaising(this, init.host);
     this.#gate = new CommandGate(this, init.host);
-    init.machine.gate = (name) => this.#gate.refusal(name);
+    init.machine.gate = (name) => this.#nondeterminism(name) ?? this.#gate.refusal(name);
     const stopOffering = init.host.commandOffers.add(this.#gate);
     const watch = (): void => {
       raising.update();
@@ -236,12 +240,25 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   }
 
   #proposeCommand(name: string, bytes: Uint8Array, options: ProposeOptions): Promise<unknown> {
+    const error = this.#nondeterminism(name);
+    if (error !== undefined) return Promise.reject(error);
     if (this.#gate.refusal(name) === undefined) return super.propose(bytes, options);
     // Members that start together need a moment to learn which commands the others have.
     const checked = readOptions(options, proposeOptionNames);
     return this.#gate.whenAdmitted(name, checked, (timeoutMs) =>
       super.propose(bytes, { ...checked, timeoutMs }),
     );
+  }
+
+  /** Only a proposal is checked: source text differs between builds, and logged entries must replay. */
+  #nondeterminism(name: string): QuorateError | undefined {
+    if (this.#outsideReads.length === 0 || this.machine.isSimulated) return undefined;
+    const { activeVersion, definition } = this.machine;
+    const oldest = Math.max(activeVersion, definition.commands.get(name)?.since ?? 0);
+    const read = this.#outsideReads.find(
+      ({ command, version }) => command === name && version >= oldest,
+    );
+    return read && outsideReadError(read);
   }
 
   /** Adds the failed migration, if any, as the cause of a `version-not-active` error. */

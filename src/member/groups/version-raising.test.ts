@@ -40,7 +40,7 @@ function raised(failures: number, { leads = false, code = 'no-leader' } = {}) {
   };
   const host = {
     id: 1,
-    engine: { replica: () => ({}) },
+    engine: { replica: () => ({}), has: () => true },
     logger: { warn: (_facts: object, text: string) => void warnings.push(text) } as Logger,
     after(delayMs: number, callback: () => void) {
       delays.push(delayMs);

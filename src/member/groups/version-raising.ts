@@ -21,7 +21,7 @@ import type { ProposeOptions } from './group.ts';
 /** What this needs of the member. */
 export interface RaisingHost {
   readonly id: number;
-  readonly engine: Pick<Engine, 'replica'> & { readonly holdsRequests?: boolean };
+  readonly engine: Pick<Engine, 'replica' | 'has'> & { readonly holdsRequests?: boolean };
   readonly logger: Logger;
   after(delayMs: number, callback: () => void): Cancel;
 }
@@ -95,7 +95,7 @@ export class VersionRaising {
     this.#wondering = this.#host.after(backoff.firstMs, () => {
       try {
         const isComplete = this.#host.engine.replica(id)?.isInstalling === false;
-        if (isComplete && machine.activeVersion < entry.version) machine.tryVersion(entry);
+        if (isComplete && machine.activeVersion < entry.version) this.#try(entry);
       } catch (error) {
         // The member is closing, or its store has failed and the next command will stop it.
         if (!(error instanceof QuorateError)) throw error;
@@ -154,10 +154,14 @@ export class VersionRaising {
       // Defer, because this may be called in the middle of applying the entry that changed the
       // versions.
       await undefined;
-      const failure = this.#group.machine.tryVersion(entry);
+      const failure = this.#try(entry);
       if (failure !== undefined) throw failure;
     }
     await this.#group.propose(encodeEntry(entry), options);
+  }
+
+  #try(entry: Activation): Error | undefined {
+    return this.#group.machine.tryVersion(entry, this.#host.engine.has('strict-groups'));
   }
 
   /** The latest version that this member defines and every member has announced support for. */

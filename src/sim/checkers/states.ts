@@ -5,6 +5,7 @@
  * replayed on a fresh machine. A failure names the first command on which two replicas differ.
  */
 import { crc32c } from '../../base/crc32c.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type {
   CommandContext,
   Machine,
@@ -128,8 +129,9 @@ export class StateChecker {
     command: Uint8Array,
     error: Error,
   ): void {
-    // Unwrap: a typed machine wraps a thrown error in a `Refusal` that has the same message.
-    const cause = error instanceof Refusal && isRuntimeError(error.cause) ? error.cause : undefined;
+    // Unwrap: a typed machine wraps a thrown error in one that has the same message.
+    const isWrapper = error instanceof Refusal || error instanceof QuorateError;
+    const cause = isWrapper && isRuntimeError(error.cause) ? error.cause : undefined;
     const thrown = cause?.message === error.message ? cause : error;
     if (!isRuntimeError(thrown)) return;
     const description = cut(
@@ -202,6 +204,8 @@ const optionalMethods = [
   'compacted',
   'encodeOutcome',
   'decodeOutcome',
+  'answerToKeep',
+  'repeat',
 ] as const;
 
 function forwardedMethods(machine: Machine): PropertyDescriptorMap {

@@ -7,6 +7,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { Event } from '../../engine/event.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
 import type { Ticket } from '../../engine/ids.ts';
+import { TypedMachine } from '../../machine/typed-machine.ts';
 import type { Member } from '../../member/member.ts';
 import type { ConsensusChecker, WatchedIncarnation } from '../checkers/consensus.ts';
 import type { OrderChecker, PendingRequest } from '../checkers/order.ts';
@@ -73,6 +74,7 @@ export class MemberTaps {
     const dispatch = member.dispatch.bind(member);
     member.dispatch = (event: Event) => {
       if (event.type === 'open-group') {
+        if (event.machine instanceof TypedMachine) event.machine.isSimulated = true;
         const machine = checkers.states.watch(name, event.name, event.machine);
         return dispatch({ ...event, machine });
       }

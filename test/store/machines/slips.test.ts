@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { compareKeys, type Key } from '../../../src/machine/key.ts';
 import type { StateOf } from '../../../src/machine/shape.ts';
 import { cell, list, machine, orderedMap, Refusal } from '../../../src/store.ts';
-import { captureWarnings } from '../../member/warnings.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
 const shape = { entries: orderedMap<Key, unknown>(), log: list(), one: cell<unknown>(0) };
@@ -158,24 +157,6 @@ describe('range()', () => {
       expect(await t.queries.range(range)).toEqual(expected);
     }
   });
-});
-
-it('warns about `prefix` in a Raft group, which ignores it and `strict`', () => {
-  const warnings = captureWarnings();
-  const group = machine({
-    strict: true,
-    state: { entries: orderedMap<string, number>() },
-    commands: { fill: ({ entries }) => void entries.set('a', 1).set('b', 2) },
-    queries: { count: ({ entries }) => [...entries.range({ prefix: 'a' })].length },
-  }).create();
-  group.apply(
-    group.encode('fill', undefined) as Uint8Array,
-    { index: 1, term: 1, timeMs: 0 } as never,
-  );
-  expect([group.ask('count', undefined), warnings]).toEqual([
-    2,
-    [expect.stringContaining('`prefix`')],
-  ]);
 });
 
 describe('a bug in a command', () => {

@@ -1,0 +1,54 @@
+/**
+ * What a session keeps of a call besides its outcome, so that a reused key never answers another call:
+ *
+ *     kind byte 3 · hash of the command's name · digest of its input · outcome
+ *
+ * An outcome starts with a lower byte. One that was kept before `strict-groups` stands alone.
+ */
+import { QuorateError } from '../base/errors.ts';
+import type { Outcome } from '../engine/group/machine.ts';
+import { decodeEntry } from './command-wire.ts';
+import { inputDigest, reusedKey } from './input-digest.ts';
+import { decodeOutcome } from './outcome-wire.ts';
+import { textHash } from './value-hash.ts';
+import { ValueReader } from './value-reader.ts';
+import { ValueWriter } from './value-writer.ts';
+
+const OF_CALL = 3;
+const writer = new ValueWriter(1024);
+
+export function answerOfCall(command: Uint8Array, outcome: Uint8Array): Uint8Array {
+  const call = callIn(command);
+  if (call === undefined) return outcome;
+  return writer
+    .clear()
+    .byte(OF_CALL)
+    .number(textHash(call.name))
+    .number(call.digest)
+    .raw(outcome)
+    .take();
+}
+
+/** See `Machine.repeat`. */
+export function repeatedAnswer(command: Uint8Array, answer: Uint8Array): Outcome | string {
+  if (answer[0] !== OF_CALL) return decodeOutcome(answer);
+  const reader = new ValueReader(answer.subarray(1));
+  const [nameHash, digest] = [reader.number(), reader.number()];
+  const call = callIn(command);
+  if (call === undefined || textHash(call.name) !== nameHash) return call?.name ?? '';
+  if (call.digest !== digest) return { ok: false, error: reusedKey(call.name) };
+  return decodeOutcome(reader.raw(reader.remaining));
+}
+
+/** It decodes the entry anew, because the command may have changed its input. */
+function callIn(command: Uint8Array): { name: string; digest: number } | undefined {
+  try {
+    const entry = decodeEntry(command);
+    if (entry.type !== 'command') return undefined;
+    return { name: entry.name, digest: inputDigest('', entry.input) ?? 0 };
+  } catch (error) {
+    // Applying a malformed entry reports that.
+    if (error instanceof QuorateError) return undefined;
+    throw error;
+  }
+}
