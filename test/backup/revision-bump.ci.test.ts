@@ -60,6 +60,9 @@ test.each(['running', 'stopped', 'stopped after a flush'])(
     const unagreed = restoreMember({ from, peers, name: 'a', dataDir: path('a') });
     await expect(unagreed).rejects.toThrow(/pass `bumpRevision` \(--bump-revision\) \d+ on each/);
     const options = { from, peers, bumpRevision: 1e9, markCompacted: true, bumpTerm: 1e6 };
+    const later = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 2 * 3_600_000);
+    const stale = restoreMember({ ...options, name: 'a', dataDir: path('a') });
+    await expect(stale.finally(() => later.mockRestore())).rejects.toThrow(/within an hour/);
     const stores = await Promise.all(
       peers.map(async ({ name }) => {
         await restoreMember({ ...options, name, dataDir: path(name) });

@@ -179,8 +179,11 @@ function raisesFor(
   { savedMs, nowMs }: { readonly savedMs: number; readonly nowMs: number },
 ): Raises {
   if ((options.peers?.length ?? 1) === 1) return raisesByClock({ savedMs, nowMs }, options);
-  if (options.bumpRevision || !hasStore) return raisesByClock({ savedMs }, options);
-  const text = `several peers must raise the store's fencing tokens by the same amount: pass \`bumpRevision\` (--bump-revision) ${revisionsSince(savedMs, nowMs) || 1} on each`;
+  const raises = raisesByClock({ savedMs }, options);
+  // An etcd snapshot has no time. A bump of an hour ago passes, since peers restore one by one.
+  const bumpMin = (savedMs && revisionsSince(savedMs, nowMs - 3_600_000)) || 1;
+  if (!hasStore || (options.bumpRevision ?? 0) >= bumpMin) return raises;
+  const text = `several peers must raise the store's fencing tokens by the same amount, above those of any earlier restore: pass \`bumpRevision\` (--bump-revision) ${revisionsSince(savedMs, nowMs) || 1} on each, within an hour`;
   throw new QuorateError('invalid-config', text, { details: { setting: 'bumpRevision' } });
 }
 
