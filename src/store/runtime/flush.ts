@@ -17,7 +17,10 @@ const attemptMsMax = 30_000;
  */
 type Purpose = 'flush' | 'upload' | 'paced-upload';
 
-/** One attempt is in flight, and the calls made meanwhile share the next. */
+/** A paced attempt mostly waits for its upload to begin, so the next one can still share that. */
+const pacedGapMs = 100;
+
+/** The calls made during an attempt share the next. */
 export class Flushes {
   readonly #client: RetryingClient;
   readonly #purpose: Purpose;
@@ -74,7 +77,8 @@ export class Flushes {
 
   #join(): Promise<number | undefined> {
     if (this.#next !== undefined) return this.#next;
-    this.#next = this.#latest.then(() => this.#attempt());
+    const gap = this.#purpose === 'paced-upload' ? [this.#client.rest(pacedGapMs)] : [];
+    this.#next = Promise.race([this.#latest, ...gap]).then(() => this.#attempt());
     // The callers get any error.
     this.#latest = Promise.allSettled([this.#next]);
     return this.#next;
