@@ -39,7 +39,7 @@ function start(cwd: string, env: Record<string, string> = {}): Program {
 const racer = `
   import { writeSync } from 'node:fs';
   import { openBucket } from './open-bucket.mjs';
-  const { bucket } = await openBucket('bucket');
+  const { bucket } = await openBucket('./bucket');
   for (let seen = 0; ; ) {
     const found = await bucket.get('counter');
     const count = Number(Buffer.from(found?.bytes ?? []));
