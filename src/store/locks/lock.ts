@@ -237,13 +237,20 @@ class Hold implements HeldLock {
     const { phase } = core;
     // A lock that a shutdown hook takes is not one of the handlers that were interrupted before it.
     const shutdown = phase.signal(phase.hasReached('interrupted') ? 'ending' : 'interrupted');
-    this.#unlisten = whenFired([place.session.lost, shutdown, signal], (reason) =>
-      this.#lazy.abort(
-        () => reason,
-        reason === shutdown.reason && this.#owner.work
-          ? () => noteStopSeen(this.#owner)
-          : undefined,
-      ),
+    // A handler that has only passed its signal to the lock has not seen it.
+    const passed = LazySignal.of(signal);
+    this.#unlisten = whenFired(
+      [place.session.lost, shutdown, passed?.unseen ?? signal],
+      (reason) => {
+        const onPassedSeen = passed?.onSeen;
+        const isStop =
+          onPassedSeen !== undefined || (reason === shutdown.reason && this.#owner.work);
+        const onSeen = (): void => {
+          onPassedSeen?.();
+          noteStopSeen(this.#owner);
+        };
+        this.#lazy.abort(() => reason, isStop ? onSeen : undefined);
+      },
     );
   }
 

@@ -2,6 +2,7 @@
  * An AbortSignal that is created only if a handler reads it, because creating one takes as much CPU
  * time as acquiring a lock.
  */
+import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
 import { getter } from '../../base/prototypes.ts';
 
 /**
@@ -31,14 +32,23 @@ export function withSignal<Target extends object>(
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const signalFollowers = { exist: (_signal: AbortSignal): boolean => false };
 
+const owners = new WeakMap<CancelSignal, LazySignal>();
+
 export class LazySignal {
   #controller: AbortController | undefined;
   #reason: (() => unknown) | undefined;
   #onSeen: (() => void) | undefined;
+  #unseen: CancelController | undefined;
+
+  /** Undefined unless the store has given this signal to a handler. */
+  static of(signal: CancelSignal | undefined): LazySignal | undefined {
+    return signal && owners.get(signal);
+  }
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
+      owners.set(this.#controller.signal, this);
       if (this.#reason !== undefined) this.#fire(this.#controller);
     }
     return this.#controller.signal;
@@ -47,6 +57,17 @@ export class LazySignal {
   /** Reading this does not count as seeing the signal. */
   get reason(): unknown {
     return this.#reason?.();
+  }
+
+  /** Fires with the signal, but does not count as seeing it. Whoever passes it on must call `onSeen`. */
+  get unseen(): CancelSignal {
+    this.#unseen ??= new CancelController();
+    if (this.#reason !== undefined) this.#unseen.fire(this.reason);
+    return this.#unseen;
+  }
+
+  get onSeen(): (() => void) | undefined {
+    return this.#onSeen;
   }
 
   /**
@@ -58,6 +79,7 @@ export class LazySignal {
     this.#reason = reason;
     this.#onSeen = onSeen;
     if (this.#controller !== undefined) this.#fire(this.#controller);
+    this.#unseen?.fire(this.reason);
   }
 
   #fire(controller: AbortController): void {

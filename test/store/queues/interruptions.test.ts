@@ -80,6 +80,27 @@ describe.each(bodies)('a handler that %s, and returns', (_, body, runsAgain) => 
     expect((await t.remote.get('job'))?.state).toBe(runsAgain ? 'waiting' : 'completed');
   });
 
+  it.each([
+    ['lock', 'shutdown'],
+    ['lock', 'stop'],
+    ['once', 'shutdown'],
+    ['once', 'stop'],
+  ] as const)("of %s() that was given the job's signal, at a %s", async (method, how) => {
+    const t = rig();
+    const stop = new AbortController();
+    const work = ({ signal }: { signal: AbortSignal }) => body(t, signal).then(() => 'done');
+    void t.queue.work(
+      (_, { signal }) =>
+        method === 'lock'
+          ? t.store.lock('a', work, { signal })
+          : t.store.once('a', work, { signal }),
+      { signal: stop.signal },
+    );
+    await t.queue.push(1, { id: 'job' });
+    await stopSoon(t, how === 'stop' ? () => stop.abort() : undefined);
+    expect((await t.remote.get('job'))?.state).toBe(runsAgain ? 'waiting' : 'completed');
+  });
+
   it.each(['alone', 'in a job'])('of once(), %s', async (where) => {
     const t = rig();
     const once = (given?: AbortSignal) =>
