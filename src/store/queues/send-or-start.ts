@@ -37,7 +37,8 @@ export async function sendOrStartRun(
   if (start === undefined) throw wrongValue('start', start, 'the payload of a new run, or null');
   const { core, queue, format } = context;
   const event = describeEvent(queue, given, options);
-  const { push } = describePush(context, { ...options, id: idText(given[0]) });
+  // A run may send an event to itself, which is no push of its own id.
+  const { push } = describePush(context, { ...options, id: idText(given[0]), ifExists: 'ignore' });
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
   const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.

@@ -43,6 +43,18 @@ it.each<[string, number, Handler]>([
   );
 });
 
+it('a run can call sendOrStart() with its own id', async () => {
+  const t = rig();
+  const workflow = t.store.workflow('w');
+  void workflow.work(async (_, run) => {
+    await run.step('send', () => workflow.sendOrStart(run.id, 'ping', 7, { start: null }));
+    t.seen.push(await run.waitFor('ping'));
+  });
+  await workflow.push(null, { id: 'a' });
+  await t.pass(100);
+  expect(t.seen).toEqual([7]);
+});
+
 it('a producer that repeats the push of a running item gets no error', async () => {
   const t = rig();
   const queue = t.store.queue<unknown>('q');
