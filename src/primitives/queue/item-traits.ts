@@ -28,7 +28,7 @@ export const traitFields = {
   /** These two override the worker's policy. */
   retryMs: is.optional(is.duration),
   backoff: is.optional(backoffShape),
-  /** The retry options of the producer's queue, which apply unless the worker sets its own. */
+  /** The retry options of the producer's queue that the push has not set. They apply unless the worker sets its own. */
   retryDefaults: is.optional(retryDefaultsShape),
   keepCompleted: is.optional(is.oneOf([false])),
   keepFailed: is.optional(is.oneOf([false])),

@@ -10,9 +10,9 @@ export function noteWorker(item: RecordItem, { unset, isWorkflow }: RetryPolicy)
   }
   if (isWorkflow && item.startedMs === undefined) item.isChecked = true;
   if (item.retryDefaults === undefined) return;
-  // What neither the push nor the worker has set comes from the producer.
+  // Each start decides again, because a deploy may have given the worker options of its own.
   const { attempts, retryMs, backoff } = item.retryDefaults;
-  if (attempts !== undefined && unset & unsetBits.attempts) item.attemptsMax ??= attempts;
-  if (retryMs !== undefined && unset & unsetBits.retryMs) item.retryMs ??= retryMs;
-  if (backoff !== undefined && unset & unsetBits.backoff) item.backoff ??= backoff;
+  if (attempts !== undefined) item.attemptsMax = unset & unsetBits.attempts ? attempts : undefined;
+  if (retryMs !== undefined) item.retryMs = unset & unsetBits.retryMs ? retryMs : undefined;
+  if (backoff !== undefined) item.backoff = unset & unsetBits.backoff ? backoff : undefined;
 }

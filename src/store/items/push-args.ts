@@ -64,7 +64,7 @@ export function describePush(
   if (runAtMs !== undefined)
     defineGetter(push, 'delayMs', () => wireDuration(delayNow()) || undefined);
   if (version !== undefined) Object.assign(push, { version });
-  if (retryDefaults !== undefined) addRetryDefaults(core, push, retryDefaults);
+  if (retryDefaults !== undefined) addRetryDefaults(core, push, retryDefaults, options);
   const { retryMs, backoff, keepCompleted, keepFailed } = options;
   if ((options.name ?? retryMs ?? backoff ?? keepCompleted ?? keepFailed) !== undefined)
     addTraits(core, name, push, {
@@ -88,12 +88,19 @@ function rejectOwnId({ core, name, queue }: QueueContext, wireId: string, id: st
   );
 }
 
-/** A new store learns the cluster's level only before it sends its first call. */
+/** Adds the queue's retry options that the push has not set itself. */
 function addRetryDefaults(
   { executor: { cluster } }: Core,
   push: object,
-  retryDefaults: RetryDefaults,
+  ofQueue: RetryDefaults,
+  options: ItemOptions,
 ): void {
+  const left = Object.entries(ofQueue).filter(
+    ([name]) => options[name as keyof RetryDefaults] === undefined,
+  );
+  if (left.length === 0) return;
+  const retryDefaults = Object.fromEntries(left);
+  // A new store learns the cluster's level only before it sends its first call.
   const usable = () => (cluster.has('producer-retries') ? retryDefaults : undefined);
   if (cluster.mode === undefined) defineGetter(push, 'retryDefaults', usable);
   else Object.assign(push, { retryDefaults: usable() });

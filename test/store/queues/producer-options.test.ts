@@ -36,6 +36,23 @@ it.each<[QueueOptions, QueueOptions, ItemOptions, number[]]>([
   },
 );
 
+it('yield to a worker that sets its own only after the item has failed', async () => {
+  const t = rig('native', { attempts: 2 });
+  const stop = new AbortController();
+  await t.queue.push(1, { id: 'a' });
+  void t.other.queue('q').work(fail, { signal: stop.signal });
+  await t.pass(5_000);
+  stop.abort();
+  await t.pass(100);
+  expect(await t.queue.retry('a')).toBe(true);
+  void t.other.queue('q', json(), { attempts: 3 }).work((_, { attempt }) => {
+    t.seen.push(attempt);
+    return fail();
+  });
+  await t.pass(60_000);
+  expect(t.seen).toEqual([1, 2, 3]);
+});
+
 it('apply to the steps of a workflow, and to what a handler pushes', async () => {
   const t = rig();
   void t.other.workflow('w').work((_, run) =>
