@@ -7,20 +7,34 @@ const call = { caller: 'object', credentials: 'object', signal: 'signal', timeou
 const read = { ...call, serializable: 'boolean' };
 const stream = { caller: 'object', credentials: 'object', requireLeader: 'boolean' };
 
-/** The methods that take other options than `call`, or take them first. */
-const special: Partial<Record<keyof Kv, readonly [position: number, names: OptionTable]>> = {
-  ...{ range: [1, read], rangeStream: [1, read], keyHistory: [1, read], txn: [1, read] },
-  ...{ authEnable: [0, call], authDisable: [0, call], authStatus: [0, call], leases: [0, call] },
-  ...{ userList: [0, call], roleList: [0, call], status: [0, call], defragment: [0, call] },
-  ...{ hash: [0, call], snapshot: [0, call] },
+/** Which argument of a method holds its options, and their names. */
+type Signature = readonly [position: number, names: OptionTable];
+
+const usual: Signature = [1, call];
+const unusual: Partial<Record<keyof Kv, Signature>> = {
+  range: [1, read],
+  rangeStream: [1, read],
+  keyHistory: [1, read],
+  txn: [1, read],
   watch: [1, { ...stream, fragmentBytesMax: 'number' }],
   observe: [1, { ...call, ...stream }],
+  leases: [0, call],
+  authEnable: [0, call],
+  authDisable: [0, call],
+  authStatus: [0, call],
+  userList: [0, call],
+  roleList: [0, call],
   memberList: [0, { ...call, linearizable: 'boolean' }],
   memberRemove: [1, { ...call, force: 'boolean' }],
   moveLeader: [1, { ...call, passOn: 'boolean' }],
+  status: [0, call],
+  defragment: [0, call],
+  hash: [0, call],
+  snapshot: [0, call],
   health: [0, { serializable: 'boolean', excludeAlarms: true }],
 };
 
+/** Wraps a function, so that it checks the options at `position` first. */
 function checking<Call extends (...args: never[]) => unknown>(
   unchecked: Call,
   position: number,
@@ -36,8 +50,9 @@ export function checkedKv(kv: Kv): Kv {
   return new Proxy(kv, {
     get(_, name: keyof Kv) {
       const value: unknown = kv[name];
-      if (typeof value !== 'function') return value;
-      const [position, names] = special[name] ?? [1, call];
+      // What every object has, such as `constructor`, takes no options.
+      if (typeof value !== 'function' || name in Object.prototype) return value;
+      const [position, names] = unusual[name] ?? usual;
       return checking(value.bind(kv), position, names);
     },
   });
@@ -48,9 +63,14 @@ const keys = { end: true, prefix: 'boolean' };
 /** Creates a request for a key or a range, with etcd's defaults. */
 export const rangeRequest = /* @__PURE__ */ checking(make.rangeRequest, 1, {
   ...keys,
-  ...{ limit: 'number', revision: 'number', keysOnly: 'boolean', countOnly: 'boolean' },
-  ...{ minModRevision: 'number', maxModRevision: 'number' },
-  ...{ minCreateRevision: 'number', maxCreateRevision: 'number' },
+  limit: 'number',
+  revision: 'number',
+  keysOnly: 'boolean',
+  countOnly: 'boolean',
+  minModRevision: 'number',
+  maxModRevision: 'number',
+  minCreateRevision: 'number',
+  maxCreateRevision: 'number',
   sortOrder: ['none', 'ascend', 'descend'],
   sortTarget: ['key', 'version', 'create', 'mod', 'value'],
 });
