@@ -164,6 +164,7 @@ export class ItemAttempt implements TimedAttempt {
             handler(value, handling.createRun(key)),
           );
         const result = await (this.#span ? this.#span.enter(handle) : handle());
+        handling.writes.close('handler');
         const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
         outcome = { result, writes };
       }

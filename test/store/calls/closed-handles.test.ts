@@ -65,6 +65,13 @@ it('a disposed unstorage driver rejects writes and watches', async () => {
 
 it.each<[string, (store: Store, keep: (writes: Writes<string>) => void) => unknown]>([
   ['transaction', (store, keep) => store.transaction(keep)],
+  [
+    'handler',
+    (store, keep) => {
+      void store.queue('q').work((_, { writes }) => keep(writes));
+      return store.queue('q').push('job');
+    },
+  ],
   ['once()', (store, keep) => store.once('o', ({ writes }) => keep(writes))],
   [
     'scheduled run',
