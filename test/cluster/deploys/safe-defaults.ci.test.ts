@@ -2,9 +2,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
+import * as current from '../../../src/index.ts';
 import { defaultRetention } from '../../../src/primitives/queue/queue-state.ts';
 import { json, QuorateError, type Store } from '../../../src/store.ts';
 import { releasedCheckout } from '../../compat/released.ts';
+import { captureWarnings } from '../../member/warnings.ts';
 import { numbers } from '../../store/support/rig.ts';
 import {
   type Build,
@@ -29,8 +31,25 @@ async function releasedBuild(checkout: string): Promise<Build> {
   // The entry point, which is a bundle of its own, would set this.
   const { lockScopes } = await load('store/runtime/lock-scopes');
   lockScopes.storage = new AsyncLocalStorage();
-  return { ...(await load('store/open')), ...(await load('store/open-options')) };
+  const files = ['store/open', 'store/open-options', 'machine/definition', 'machine/parts'];
+  return Object.assign({}, ...(await Promise.all(files.map(load))));
 }
+
+/** Release 0.8 ignores the `prefix`. */
+const catalogOf = ({ machine, orderedMap }: typeof current) =>
+  machine({
+    state: { rows: orderedMap<string, number>() },
+    commands: {
+      count({ rows }) {
+        rows.set('a', 1).set('b', 2);
+        return [...rows.range({ prefix: 'a' })].length;
+      },
+    },
+  });
+const till = current.machine({
+  state: { cents: 0 },
+  commands: { add: (state, cents: number) => (state.cents += cents) },
+});
 
 class Shop {
   readonly cluster: ClusterWorld;
@@ -39,6 +58,7 @@ class Shop {
   /** The customer that was first charged under each idempotency key. */
   readonly charged = new Map<string, string>();
   mails = 0;
+  readonly #catalogs = new Map<Store, Promise<{ commands: { count(): Promise<number> } }>>();
   #rounds = 0;
 
   constructor(seed: number) {
@@ -68,7 +88,21 @@ class Shop {
     await cluster.pass(3_000);
     expect(await cluster.run(store.get(`code/${round}`))).toBeUndefined();
     expect(this.effects.get('first order')).toBe(1);
-    if (isNew) expect(this.effects.get(`payout ${round}`)).toBe(1);
+    const catalog = await cluster.run(this.#catalogs.get(store)!);
+    expect(await cluster.run(catalog.commands.count())).toBe(isNew ? 1 : 2);
+    if (!isNew) return;
+    expect(this.effects.get(`payout ${round}`)).toBe(1);
+    await cluster.run(store.workflow('totals').push(null, { id: `total ${round}` }));
+    expect(await cluster.run(store.workflow('totals').result(`total ${round}`))).toEqual([1]);
+    const { commands } = await cluster.run(store.machine('till', till));
+    expect(await cluster.run(commands.add(5, { idempotencyKey: 'sale' }))).toBe(5);
+    await expect(cluster.run(commands.add(6, { idempotencyKey: 'sale' }))).rejects.toThrow(
+      'reused',
+    );
+    const second = () => store.lock('pool', () => {}, { permits: 3, waitMs: 500 });
+    await expect(cluster.run(store.lock('pool', second))).rejects.toMatchObject({
+      code: 'lock-taken',
+    });
   }
 
   #note(effect: unknown): void {
@@ -78,6 +112,13 @@ class Shop {
   #work({ store: given, options: { build }, ports }: Replica): void {
     const store = given!;
     const sleep = (ms: number) => new Promise<void>((resolve) => ports!.clock.after(ms, resolve));
+    const catalog = catalogOf((build ?? current) as typeof current);
+    this.#catalogs.set(store, store.served!.member.group('catalog', catalog));
+    void store.workflow('totals').work(async (_, run) => {
+      const totals = await run.step('sum', () => new Map([['a', 1]]));
+      await run.sleep('rest', 5_000);
+      return [...totals.values()];
+    });
     void store.queue('orders').work((order) => this.#note(order));
     void store.queue('payouts').work((payout) => {
       this.#note(payout);
@@ -110,6 +151,7 @@ class Shop {
 test.for([1, 2])(
   'jobs and keys stay right through an upgrade, a rollback, a restart and a recovery (seed %i)',
   async (seed, context) => {
+    captureWarnings();
     const build = await releasedBuild(await releasedCheckout(context, '5f9d711c'));
     // Fewer items than this complete before the level is active, so those entries replay as 0.8 applied them.
     const { count } = defaultRetention;
