@@ -24,7 +24,7 @@ import { AsyncLocalStorage, bindContext } from './platform/process/async-context
 import { runCommand } from './platform/process/child-command.ts';
 import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
-import { hasFollowers } from './platform/process/signal-followers.ts';
+import { abortFollowers } from './platform/process/signal-followers.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import { credentialNames, userNames } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
@@ -198,7 +198,7 @@ export type { StepOptions } from './store/workflows/step-policy.ts';
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
 handlerContext.install({ storage: new AsyncLocalStorage(), bind: bindContext });
-signalFollowers.exist = hasFollowers;
+signalFollowers.abort = abortFollowers;
 idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);

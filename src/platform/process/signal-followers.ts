@@ -1,12 +1,42 @@
-/** Tells whether any code will hear that a signal fires. */
+/** Tells whether any code hears that a signal fires. */
+import { channel } from 'node:diagnostics_channel';
 import { getEventListeners } from 'node:events';
 
-/** Whether the signal has a listener, or `AbortSignal.any()` has derived another from it. */
-export function hasFollowers(signal: AbortSignal): boolean {
-  if (getEventListeners(signal, 'abort').length > 0) return true;
-  // No public API shows derived signals. A test pins the name of Node's field.
-  const derived = Object.getOwnPropertySymbols(signal).find(
+const requestErrors = channel('undici:request:error');
+let fetchListener: string | undefined;
+
+/**
+ * Aborts, and calls `onHeard` if that reaches a listener or a request in flight.
+ * @returns the signals that have fired, including those of `AbortSignal.any()`
+ */
+export function abortFollowers(
+  controller: AbortController,
+  reason: unknown,
+  onHeard: () => void,
+): AbortSignal[] {
+  const signals = [controller.signal, ...derivedFrom(controller.signal)];
+  if (signals.some((signal) => getEventListeners(signal, 'abort').some(isNotOfFetch))) onHeard();
+  requestErrors.subscribe(onHeard);
+  controller.abort(reason);
+  requestErrors.unsubscribe(onHeard);
+  return signals;
+}
+
+/** Node's `fetch()` leaves its listener behind when the request has ended. */
+function isNotOfFetch(listener: unknown): boolean {
+  if (fetchListener === undefined) {
+    const { signal } = new AbortController();
+    new Request('data:,', { signal });
+    fetchListener = String(getEventListeners(signal, 'abort')[0]);
+  }
+  return String(listener) !== fetchListener;
+}
+
+/** Those that have not fired. No public API shows them, so a test pins the name of Node's field. */
+function derivedFrom(signal: AbortSignal): AbortSignal[] {
+  const field = Object.getOwnPropertySymbols(signal).find(
     ({ description }) => description === 'kDependantSignals',
   );
-  return derived !== undefined && Reflect.get(signal, derived)?.size > 0;
+  const derived: Iterable<WeakRef<AbortSignal>> = (field && Reflect.get(signal, field)) ?? [];
+  return [...derived].flatMap((each) => each.deref() ?? []).filter(({ aborted }) => !aborted);
 }

@@ -30,7 +30,12 @@ export function withSignal<Target extends object>(
 }
 
 /** Set by the entry point, because this layer cannot import Node's modules. */
-export const signalFollowers = { exist: (_signal: AbortSignal): boolean => false };
+export const signalFollowers = {
+  abort(controller: AbortController, reason: unknown, _onHeard: () => void): AbortSignal[] {
+    controller.abort(reason);
+    return [controller.signal];
+  },
+};
 
 const owners = new WeakMap<CancelSignal, LazySignal>();
 
@@ -83,18 +88,20 @@ export class LazySignal {
   }
 
   #fire(controller: AbortController): void {
-    const { signal } = controller;
     const onSeen = this.#onSeen;
-    if (onSeen !== undefined && signalFollowers.exist(signal)) onSeen();
-    controller.abort(this.reason);
-    if (onSeen === undefined) return;
-    for (const name of ['aborted', 'reason', 'throwIfAborted'] as const) {
-      const value = signal[name];
-      const read = (): unknown => {
-        onSeen();
-        return value;
-      };
-      Object.defineProperty(signal, name, { ...getter(read), enumerable: false });
-    }
+    if (onSeen === undefined) return controller.abort(this.reason);
+    for (const signal of signalFollowers.abort(controller, this.reason, onSeen))
+      reportReads(signal, onSeen);
+  }
+}
+
+function reportReads(signal: AbortSignal, onRead: () => void): void {
+  for (const name of ['aborted', 'reason', 'throwIfAborted'] as const) {
+    const value = signal[name];
+    const read = (): unknown => {
+      onRead();
+      return value;
+    };
+    Object.defineProperty(signal, name, { ...getter(read), enumerable: false });
   }
 }

@@ -1,6 +1,8 @@
 /** Handlers that return after a shutdown or their worker's stop. */
-import { describe, expect, it } from 'vitest';
-import type { ItemRun, Store } from '../../../src/store.ts';
+import { once } from 'node:events';
+import { createServer, type ServerResponse } from 'node:http';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { type ItemRun, memoryStore, type Store } from '../../../src/store.ts';
 import { rig, whenAborted } from '../support/rig.ts';
 
 type Rig = ReturnType<typeof rig>;
@@ -22,9 +24,16 @@ const seeing: Record<string, Body> = {
   'has a listener': (_, signal) =>
     new Promise((resolve) => (signal.onabort = () => resolve('half'))),
   'catches an aborted call': (_, signal) => whenAborted(signal).catch(() => {}),
+  'listens to a derived signal': (_, signal) =>
+    whenAborted(AbortSignal.any([signal])).catch(() => {}),
   'polls a derived signal': (t, signal) => loop(t, AbortSignal.any([signal])),
 };
 const notSeeing: Record<string, Body> = {
+  'derives a signal, and never looks': async (t, signal) => {
+    const derived = AbortSignal.any([signal]);
+    await t.sleep(1_500);
+    return derived instanceof AbortSignal;
+  },
   'never looks': (t) => t.sleep(1_500),
   'looked only before': (t, signal) => t.sleep(signal.aborted ? 0 : 1_500),
 };
@@ -202,4 +211,35 @@ describe('an attempt without progress', () => {
     await t.pass(201_000);
     expect(t.cluster.lines).toEqual([]);
   });
+});
+
+it.each<[string, (response: ServerResponse) => unknown, boolean, string]>([
+  ['has ended', (response) => response.end('ok'), true, 'completed'],
+  ['has ended with an unread body', (response) => response.end('ok'), false, 'completed'],
+  ['awaits its response', () => {}, true, 'waiting'],
+  ['reads its body', (response) => response.write('half'), true, 'waiting'],
+])('a job returns after a stop, and its fetch() %s', async (_, respond, reads, state) => {
+  const server = createServer((_, response) => respond(response)).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close().closeAllConnections());
+  await once(server, 'listening');
+  await using store = memoryStore();
+  const [queue, stop, gate] = [store.queue('q'), new AbortController(), Promise.withResolvers()];
+  const [responded, read] = [vi.fn(), vi.fn()];
+  const working = queue.work(
+    async (_, { signal }) => {
+      await fetch(`http://127.0.0.1:${Object(server.address()).port}`, { signal })
+        .then((response) => responded() ?? (reads && response.text()))
+        .then(read, () => {});
+      await gate.promise;
+    },
+    { signal: stop.signal },
+  );
+  await Promise.all([once(server, 'request'), queue.push('job', { id: 'job' })]);
+  if (respond.length > 0)
+    await vi.waitFor(() => expect(state === 'completed' ? read : responded).toBeCalled(), 60_000);
+  stop.abort();
+  await store.advance(1);
+  gate.resolve(undefined);
+  await working;
+  expect(await queue.get('job')).toMatchObject({ state });
 });
