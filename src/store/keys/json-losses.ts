@@ -17,6 +17,8 @@ const depthMax = 1_000;
 export function findLoss(value: unknown, depth = 0): Loss | undefined {
   if (typeof value === 'number')
     return Number.isFinite(value) ? undefined : lossOf(String(value), 'null or a string');
+  if (typeof value === 'bigint')
+    return toJsonOf(value) === undefined ? lossOf('a bigint', 'a string') : undefined;
   if (typeof value !== 'object' || value === null || depth > depthMax) return undefined;
   const isArray = Array.isArray(value);
   const hasToJson = Object(value).toJSON !== undefined && typeof toJsonOf(value) === 'function';

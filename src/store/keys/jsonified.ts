@@ -35,10 +35,10 @@ export type Jsonified<Value> = unknown extends Value
                   }
                 : undefined;
 
-/** The type of a step's result: like {@link Jsonified}, but maps, sets and bytes stay. */
+/** The type of a step's result: like {@link Jsonified}, but maps, sets, bytes and bigints stay. */
 export type StepResult<Value> = unknown extends Value
   ? Value
-  : Value extends Json | undefined | ArrayBufferView | ArrayBuffer
+  : Value extends Json | undefined | bigint | ArrayBufferView | ArrayBuffer
     ? Value
     : Value extends { toJSON(): infer Converted }
       ? StepResult<Converted>
@@ -58,8 +58,4 @@ export type StepResult<Value> = unknown extends Value
                   }
                 : Jsonified<Value>;
 
-type StepElement<Value> = Value extends NotJson
-  ? null
-  : Value extends bigint
-    ? Value
-    : StepResult<Value>;
+type StepElement<Value> = Value extends NotJson ? null : StepResult<Value>;

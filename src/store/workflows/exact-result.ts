@@ -6,10 +6,21 @@
 import { stringifyJson, toJsonOf } from '../../base/json.ts';
 import { isMap, isSet } from '../../base/type-checks.ts';
 import type { Step } from '../../primitives/workflow/step-record.ts';
+import { jsonText } from '../keys/formats.ts';
 import { findLoss } from '../keys/json-losses.ts';
 
 /** `Buffer` is missing in browsers. */
 const globals: Record<string, { from(items: unknown): unknown } | undefined> = Object(globalThis);
+
+/** The JSON that is stored beside the exact form. A bigint is a string in it. @throws for a cycle */
+export function plainText(result: unknown): string {
+  try {
+    return jsonText(result);
+  } catch {
+    // Only now, because a replacer makes every result slower.
+    return JSON.stringify(result, (_, value) => (typeof value === 'bigint' ? `${value}` : value));
+  }
+}
 
 /**
  * Undefined if JSON keeps as much.

@@ -18,10 +18,11 @@ import { isPermanent } from '../items/item-run.ts';
 import { DerivedIds, type Origin } from '../keys/derived-ids.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
+import type { ClusterMode } from '../runtime/cluster-mode.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
-import { exactText } from './exact-result.ts';
+import { exactText, plainText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';
 import { hasPushes } from './push-backups.ts';
 import { recordFailure } from './recorded-failure.ts';
@@ -276,7 +277,8 @@ export class StepCalls {
         );
       return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful || host.aborted);
     }
-    const result = value === undefined ? undefined : resultText(call.ref, value);
+    const { cluster } = host.context.core.executor;
+    const result = value === undefined ? undefined : resultText(call.ref, value, cluster);
     const exact = result === undefined ? undefined : this.#exactText(attempt, value, result);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     const durationMs = elapsedMs();
@@ -372,10 +374,10 @@ export class StepCalls {
 }
 
 /** Fails permanently, because a retry would repeat the step's side effect and fail again. */
-function resultText({ name }: StepRef, value: unknown): string {
+function resultText({ name }: StepRef, value: unknown, cluster: ClusterMode): string {
   let result: string;
   try {
-    result = jsonText(value);
+    result = cluster.has('exact-results') ? plainText(value) : jsonText(value);
   } catch (cause) {
     const text = `the result of step "${name}" is not JSON: return only the fields that you need (${Object(cause).message})`;
     throw new QuorateError('step-limit', text, { cause });

@@ -118,3 +118,9 @@ export async function rejects(
   for (const mention of mentions) expect(error.message).toContain(mention);
   return error;
 }
+
+/** A value that no step can record. */
+export function cycle(): object {
+  const value = {};
+  return Object.assign(value, { value });
+}

@@ -34,6 +34,13 @@ it.each<[string, unknown]>([
   expect(plain).toEqual(JSON.parse(JSON.stringify(value)));
 });
 
+it('keeps bigints, which are strings in the plain JSON', async () => {
+  const value = { id: 2n ** 64n, counts: BigInt64Array.of(-1n) };
+  const plain = { id: '18446744073709551616', counts: { 0: '-1' } };
+  expect(await record(value)).toStrictEqual({ seen: [value, value], plain });
+  expect((await record(1n)).seen).toEqual([1n, 1n]);
+});
+
 it('converts all else as JSON does', async () => {
   const at = new Date(0);
   const { seen } = await record({ dates: new Set([at]), error: new Error(''), absent: undefined });

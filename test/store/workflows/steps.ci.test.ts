@@ -5,6 +5,7 @@ import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { type ItemRun, json, memoryStore, type QueueOptions } from '../../../src/store.ts';
 import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import {
+  cycle,
   failing,
   forever,
   losingReply,
@@ -316,10 +317,7 @@ it('step(), sleep(), waitFor() and send() reject invalid arguments, and results 
       'invalid-name',
     );
     await rejects(run.step('s', 1 as never), 'invalid-config');
-    await rejects(
-      run.step('s', () => 1n),
-      'step-limit',
-    );
+    await rejects(run.step('s', cycle), 'step-limit');
     for (const ms of ['1' as never, Number.NaN])
       await rejects(run.sleep('s', ms), 'invalid-config', 'durationMs');
     await rejects(run.waitFor('s', { timeoutMs: Number.NaN }), 'invalid-config', 'timeoutMs');
@@ -408,11 +406,11 @@ it('a worker records a running step before it suspends the item for a concurrent
 it('an item fails without rerunning the step when a step returns a value that is not JSON', async () => {
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q');
-  let charges = 0n;
-  void queue.work((_, run) => run.step('charge', () => ++charges));
+  let charges = 0;
+  void queue.work((_, run) => run.step('charge', () => ++charges && cycle()));
   const result = queue.result(await queue.push(1));
   await expect(cluster.within(60_000, result)).rejects.toThrow('step "charge" is not JSON');
-  expect(charges).toBe(1n);
+  expect(charges).toBe(1);
 });
 
 it('a large run of a plain queue is replayed after each sleep', async () => {
