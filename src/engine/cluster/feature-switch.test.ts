@@ -7,6 +7,7 @@ import { olderReleaseError } from '../../base/minimum-level.ts';
 import type { Context } from '../context.ts';
 import { unwrap } from '../group/envelope.ts';
 import { readFeatures } from '../group/feature-names.ts';
+import { SYSTEM_GROUP } from '../ids.ts';
 import type { Cluster } from './cluster.ts';
 import { FeatureSwitch } from './feature-switch.ts';
 
@@ -25,6 +26,22 @@ test('features are proposed until the log accepts them, and then no more', () =>
   });
   for (let left = 3; left > 0; left--) features.activate(latestRelease);
   expect(appendFor).toHaveBeenCalledTimes(2);
+});
+
+test('a new cluster proposes its features before its first group, without waiting for a tick', () => {
+  const [appendFor, state] = [vi.fn(), { features: new Set() }];
+  const system = {
+    id: SYSTEM_GROUP,
+    role: 'leader',
+    state,
+    raft: { core: { term: 1 } },
+    appendFor,
+  };
+  const context: object = { self: 1, system, peers: { allKnow: () => true } };
+  const cluster: object = { participants: [1] };
+  const origin = { beganEmpty: true, hasMinimumLevel: false };
+  new FeatureSwitch(context as Context, cluster as Cluster, origin).precede(system as never);
+  expect(appendFor).toHaveBeenCalledOnce();
 });
 
 /** A self-managing member with data from before `level`. Its only peer is absent, or runs the previous release. */

@@ -113,7 +113,10 @@ export class FeatureSwitch {
 
   /** Called before appending commands, so that the cluster's active features precede them. */
   precede(replica: Replica): void {
-    if (replica.id !== SYSTEM_GROUP) this.#offer(replica, this.#context.system.state.features, []);
+    const { features } = this.#context.system.state;
+    if (replica.id !== SYSTEM_GROUP) this.#offer(replica, features, []);
+    // A new cluster's first group must not start under the first release's rules.
+    else if (features.size === 0) this.tick();
   }
 
   /** Applies a features entry. @throws QuorateError `version-mismatch` */
