@@ -26,7 +26,7 @@ export function storedSubject(): Subject<TypedGroup<typeof counters>> {
   return {
     application: {
       group: 'counters',
-      open: (member, options) => member.group('counters', counters, options),
+      open: (member, { timeoutMs }) => member.group('counters', counters, { timeoutMs }),
       async step(group, { random }) {
         const key = random.below(keyCount);
         const value = await group.commands.inc(key);

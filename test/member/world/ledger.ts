@@ -100,7 +100,7 @@ export function ledgerSubject(told: Told): Subject<Group<Ledger>> {
   return {
     application: {
       group: 'ledger',
-      open: (member, options) => member.group('ledger', new Ledger(), options),
+      open: (member, { timeoutMs }) => member.group('ledger', new Ledger(), { timeoutMs }),
       step: (group, { client, random }) =>
         random.below(3) === 0 ? asLeader(group, `led/${next++}`) : inSession(group, client),
     },
