@@ -187,6 +187,7 @@ test('a restore remembers what it replaces, and an earlier state may predate the
     'older,a,copy',
   ]);
   expect(from({ atMs: 1 })).toMatchObject({ isUpgraded: undefined, clockOffsetMs: undefined });
+  expect(['a', 'copy'].map((archive) => from({ archive }).clockOffsetMs)).toEqual([5, undefined]);
   const again = changes.restored(from({}), from({}), replacement)!;
   expect(again.replacedClusters).toEqual(from({}).replacedClusters);
 });

@@ -76,7 +76,8 @@ export function claimed(
   if (claimState(found, claim) !== 'open' || found?.state === 'running') return undefined;
   if (![undefined, replaces, clusterId].includes(found?.claim?.clusterId)) return undefined;
   const empty = { epoch: 0, state: 'sealed', recovery: { restores: 0 } } as const;
-  const record = found ?? { ...firstRecord(storeId, 0, storeId), ...empty };
+  // A new store's cluster time starts at the wall clock.
+  const record = found ?? { ...firstRecord(storeId, 0, storeId), ...empty, clockOffsetMs: 0 };
   return { ...record, claim: { ...holder, clusterId } };
 }
 
@@ -285,13 +286,18 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
     recovery,
     formerArchives: [...formerArchives, ...replaced],
     revision: 0,
-    clockOffsetMs: recovery.atMs === undefined ? found.clockOffsetMs : undefined,
+    clockOffsetMs: isLatestState(recovery, found) ? found.clockOffsetMs : undefined,
     // An earlier state may predate the upgrade, and be wanted for a rollback.
     isUpgraded: recovery.atMs === undefined ? found.isUpgraded : undefined,
     ...fieldsOf(recovery.atMs === undefined ? marksOf(found) : []),
     startHoldMs: longest(found.startHoldMs, hasExpired ? undefined : lease?.durationMs),
     sessionHoldMs: longest(found.sessionHoldMs, lease?.sessionTtlMs),
   };
+}
+
+/** An epoch that has no backup yet continues that of its own restore. */
+function isLatestState({ archive, atMs }: Recovery, found: ClusterRecord): boolean {
+  return atMs === undefined && [found.archive, found.recovery?.archive].includes(archive);
 }
 
 function longest(a: number | undefined, b: number | undefined): number | undefined {
