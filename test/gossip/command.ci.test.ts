@@ -106,7 +106,7 @@ test('reports a port in use, an unreachable join address and invalid flags', asy
     [['gossip', '-nmae=x'], 'unknown flag -nmae'],
     [['gossip', '-encrypt=short'], 'key must be'],
     [['gossip', '-tag=role'], 'is not KEY=VALUE'],
-    [['gossip', '-profile=moon'], 'is not lan, wan or local'],
+    [['gossip', '-profile=moon'], 'must be one of lan, wan, local'],
     [['gossip', 'fly'], 'unexpected argument "fly"'],
     [['fly'], 'Unknown command "fly"'],
     [['gossip', '-bind=10.0.0.1', '-strict-security'], 'insecure-listener'],
