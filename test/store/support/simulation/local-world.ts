@@ -75,9 +75,14 @@ export class LocalWorld {
         this.#subscriptions.get(replica)!.size === size,
         replica.name,
       );
-      for (const { feed, hits, kind } of localStateOf(replica.store!.core).copies)
-        checkers.check('copies are used', feed.ageMs < 2_500 && hits > 0, [replica.name, kind]);
+      for (const { feed, kind } of localStateOf(replica.store!.core).copies)
+        checkers.check('copies are used', feed.ageMs < 2_500, [replica.name, kind]);
     }
+    // A recovery replaces every session, and a hit needs a second visit to the same replica.
+    await cluster.pass(4_000);
+    for (const { name, store } of cluster.running)
+      for (const { hits, kind } of localStateOf(store!.core).copies)
+        checkers.check('copies are used', hits > 0, [name, kind]);
     checkers.checkWindows();
     return Object.fromEntries(checkers.broken);
   }
