@@ -9,6 +9,7 @@ import {
   type WorkflowRun,
 } from '../../../src/store.ts';
 import {
+  cycle,
   fail,
   failing,
   forever,
@@ -231,7 +232,7 @@ describe('a step that has failed with no retries left', () => {
       const permanent = () => Promise.reject(new PermanentError(`${seen.push('p')}`));
       await run.step('permanent', permanent).catch(() => {});
       await run.sleep('replay', 10);
-      await run.step('json', () => BigInt(seen.push('json')));
+      await run.step('json', () => seen.push('json') && cycle());
     });
     await t.pass(60_000);
     expect(t.seen).toEqual(['p', 'json']);
