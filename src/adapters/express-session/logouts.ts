@@ -1,4 +1,4 @@
-/** Decides which saves a full store still takes. Passport and Fastify log out by saving, not by deleting. */
+/** Recognizes a logout that saves the session instead of deleting it, as Passport's and Fastify's do. */
 import { generationOf } from './generation.ts';
 
 /** Leaves space for a message such as "You are logged out". */
@@ -15,7 +15,23 @@ export function mayBeLogout(storedText: string, text: string): boolean {
   );
 }
 
-function removesValue(before: unknown, after: unknown): boolean {
+/** Returns `own` without the values that another request has cleared since both read `loaded`. */
+export function keepingCleared(loaded: unknown, stored: unknown, own: unknown): unknown {
+  if (loaded && !stored) return stored;
+  if (!hasFields(loaded) || !hasFields(stored) || !hasFields(own)) return own;
+  return Object.fromEntries(
+    Object.entries(own).map(([name, value]) => [
+      name,
+      Object.hasOwn(loaded, name) ? keepingCleared(loaded[name], stored[name], value) : value,
+    ]),
+  );
+}
+
+function hasFields(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+export function removesValue(before: unknown, after: unknown): boolean {
   if (!before) return false;
   if (!after) return true;
   if (typeof before !== 'object') return false;

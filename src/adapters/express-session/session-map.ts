@@ -43,8 +43,6 @@ export interface Found<Value> {
 interface WriteOptions {
   /** The revision that the record must still have. */
   readonly replaces?: number | undefined;
-  /** Writes only if the record exists, whatever its revision. */
-  readonly mustExist?: boolean;
   readonly settlesMs?: number | undefined;
 }
 
@@ -122,7 +120,7 @@ export class SessionMap<Value> extends TtlMap<Value> {
     key: string,
     value: Value,
     ttlMs: number,
-    { replaces, mustExist, settlesMs }: WriteOptions = {},
+    { replaces, settlesMs }: WriteOptions = {},
   ): Promise<Written | undefined> {
     if (ttlMs <= 0) return void (await this.#texts.delete(key, this.#call));
     const { executor, clock } = this.#core;
@@ -134,7 +132,6 @@ export class SessionMap<Value> extends TtlMap<Value> {
     const args = {
       changes: putOf(at, { keepMs: Math.min(keepMs, durationMsMax) }),
       ...(replaces !== undefined && { unchanged: [{ key: at, revision: replaces }] }),
-      ...(mustExist && { exists: at }),
     };
     const {
       value: isWritten,

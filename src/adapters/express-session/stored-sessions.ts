@@ -1,7 +1,10 @@
 /** The sessions in the store, read and written exactly. */
+
 import { durationMsMax } from '../../base/check-number.ts';
+import { jsonText } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
+import { keepingCleared, removesValue } from './logouts.ts';
 import { replaceSession } from './replace.ts';
 import { type Seen, SessionMap } from './session-map.ts';
 
@@ -60,8 +63,8 @@ export class StoredSessions implements Sessions {
   readonly #ttlMs: number;
   /** What each request last read or wrote, so that its touch needs no read. */
   readonly #seen = new WeakMap<SessionContent, Seen | undefined>();
-  /** The id under which each object was loaded or saved. If that session is gone, it was ended. */
-  readonly #ids = new WeakMap<SessionContent, string | undefined>();
+  /** The record that each object was loaded from or saved as. What it has lost since was ended. */
+  readonly #bases = new WeakMap<SessionContent, Seen>();
 
   constructor(store: Store, { prefix, ttlMs, call }: SessionSettings) {
     this.map = new SessionMap(store, prefix, call);
@@ -70,12 +73,12 @@ export class StoredSessions implements Sessions {
 
   async get(id: string): Promise<SessionContent | undefined> {
     const found = await this.map.read(id);
-    if (found !== undefined) this.#remember(found.value, id, found.seen);
+    if (found !== undefined) this.#remember(found.value, found.seen);
     return found?.value;
   }
 
   adopt(loaded: SessionContent, session: SessionContent): void {
-    this.#remember(session, this.#ids.get(loaded), this.#seen.get(loaded));
+    this.#remember(session, this.#bases.get(loaded));
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
@@ -85,8 +88,28 @@ export class StoredSessions implements Sessions {
       await replaceSession(this.map, { id, generation, draftFor: () => ({ session, ttlMs }) });
       return;
     }
-    const mustExist = this.#ids.get(session) === id;
-    this.#remember(session, id, await this.map.write(id, session, ttlMs, { mustExist }));
+    const base = this.#bases.get(session);
+    const replaces = base?.key === id ? base.revision : undefined;
+    const written = await this.map.write(id, session, ttlMs, { replaces });
+    if (written !== undefined) this.#remember(session, written);
+    else if (replaces !== undefined && ttlMs > 0) await this.#saveOver(base!, session, ttlMs);
+  }
+
+  /** Replaces an overlapping save, which may have been a logout that only cleared a field. */
+  async #saveOver(base: Seen, session: SessionContent, ttlMs: number): Promise<void> {
+    const loaded = { ...JSON.parse(base.text).value, cookie: undefined };
+    const own: SessionContent = JSON.parse(jsonText(session));
+    // With no fields, a save never gives way to a later one.
+    const fields = removesValue(loaded, own) ? [] : undefined;
+    await replaceSession(this.map, {
+      id: base.key,
+      generation: undefined,
+      draftFor: ({ value }) => ({
+        session: Object(keepingCleared(loaded, value, own)),
+        ttlMs,
+        fields,
+      }),
+    });
   }
 
   touch(id: string, session: SessionContent): Promise<void> {
@@ -104,9 +127,9 @@ export class StoredSessions implements Sessions {
     return this.map.clear();
   }
 
-  #remember(session: SessionContent, id: string | undefined, seen: Seen | undefined): void {
-    if (typeof session !== 'object' || session === null) return;
-    this.#ids.set(session, id);
+  #remember(session: SessionContent, seen: Seen | undefined): void {
+    if (typeof session !== 'object' || session === null || seen === undefined) return;
+    this.#bases.set(session, seen);
     this.#seen.set(session, seen);
   }
 }

@@ -51,3 +51,27 @@ it('saves over an overlapping save, and under a new id', async () => {
   await t.set('new', slow);
   expect(await t.get('new')).toMatchObject({ user: 'ada' });
 });
+
+it.each<[string, object]>([
+  ['deletes the user', { user: undefined }],
+  ['sets the user to null', { user: null }],
+  ['clears an inner field', { passport: {} }],
+])('a logout that only %s stays in effect', async (_, cleared) => {
+  const t = await loggedIn();
+  await t.set('id', Object.assign(t.first, { passport: { user: 1 } }));
+  const [slow, quick] = [await t.load(), await t.load()];
+  await t.set('id', Object.assign(quick, cleared));
+  const loggedOut = await t.get('id');
+  for (const page of [1, 2]) {
+    await t.set('id', Object.assign(slow, { page }));
+    expect(await t.get('id')).toEqual({ ...loggedOut, page });
+  }
+});
+
+it('a logout prevails among many overlapping saves', async () => {
+  const t = await loggedIn();
+  const all = await Promise.all(Array.from({ length: 300 }, t.load));
+  Object.assign(all.at(-1)!, { user: null });
+  await Promise.all(all.map((each, page) => t.set('id', Object.assign(each, { page }))));
+  expect(await t.get('id')).toMatchObject({ user: null });
+});
