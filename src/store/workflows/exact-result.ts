@@ -3,6 +3,7 @@
  * It is JSON in which every array starts with a type tag. The form is stored, so tags may only be added.
  * All else is as in JSON: a `Date` is a string, and an instance is a plain object.
  */
+import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson, toJsonOf } from '../../base/json.ts';
 import { isMap, isSet } from '../../base/type-checks.ts';
 import type { Step } from '../../primitives/workflow/step-record.ts';
@@ -69,6 +70,21 @@ export function exactText(result: unknown, lengthMax: number): string | undefine
   return isNeeded ? text : undefined;
 }
 
+/** Stands for a result that has no JSON, such as an HTTP client's response, which has a cycle. */
+export function unstorableText(message: string): string {
+  return stringifyJson(['Unstorable', message]);
+}
+
+/** A handler that ignores the result goes on, and one that uses it fails. */
+function unreadable(message: string): object {
+  const fail = (): never => {
+    throw new QuorateError('step-limit', message);
+  };
+  // Resolving a promise looks for `then`.
+  const get = (_: object, name: string | symbol) => (name === 'then' ? undefined : fail());
+  return new Proxy({}, { get, has: fail, ownKeys: fail, getOwnPropertyDescriptor: fail });
+}
+
 function bytesOf(value: object, type: string): Uint8Array | undefined {
   if (type === 'ArrayBuffer') return new Uint8Array(value as ArrayBuffer);
   if (!ArrayBuffer.isView(value) || (type !== 'Uint8Array' && type !== 'DataView'))
@@ -91,6 +107,8 @@ function revive([tag, ...items]: unknown[]): unknown {
       return new Map(items as [unknown, unknown][]);
     case 'Set':
       return new Set(items);
+    case 'Unstorable':
+      return unreadable(items[0] as string);
     case 'Number':
       return Number(items[0]);
     case 'BigInt':

@@ -2,6 +2,7 @@
 
 import { wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { shortened } from '../../base/quoting.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import type { LateStep } from '../../primitives/queue/wind-down.ts';
 import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/workflow/journal.ts';
@@ -18,11 +19,10 @@ import { isPermanent } from '../items/item-run.ts';
 import { DerivedIds, type Origin } from '../keys/derived-ids.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
-import type { ClusterMode } from '../runtime/cluster-mode.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
-import { exactText, plainText } from './exact-result.ts';
+import { exactText, plainText, unstorableText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';
 import { hasPushes } from './push-backups.ts';
 import { recordFailure } from './recorded-failure.ts';
@@ -277,9 +277,7 @@ export class StepCalls {
         );
       return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful || host.aborted);
     }
-    const { cluster } = host.context.core.executor;
-    const result = value === undefined ? undefined : resultText(call.ref, value, cluster);
-    const exact = result === undefined ? undefined : this.#exactText(attempt, value, result);
+    const { result, exact } = value === undefined ? noResult : this.#resultTexts(attempt, value);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     const durationMs = elapsedMs();
     const isPlain =
@@ -301,6 +299,27 @@ export class StepCalls {
     }
     if (step === undefined) this.#noteLate(call, { durationMs, result }, true);
     return step;
+  }
+
+  /** @throws QuorateError `step-limit`, which is permanent, because a retry would repeat the side effect */
+  #resultTexts(attempt: Attempt, value: unknown): ResultTexts {
+    const { name } = attempt.call.ref;
+    const isExact = this.#link.host.context.core.executor.cluster.has('exact-results');
+    let result: string;
+    try {
+      result = isExact ? plainText(value) : jsonText(value);
+    } catch (cause) {
+      const reason = shortened(String(Object(cause).message), 1_024);
+      const text = `the result of step "${name}" is not JSON: return only the fields that you need (${reason})`;
+      if (isExact) return { result: '{}', exact: unstorableText(text) };
+      throw new QuorateError('step-limit', text, { cause });
+    }
+    if (result.length <= stepResultSizeMax)
+      return { result, exact: this.#exactText(attempt, value, result) };
+    throw new QuorateError(
+      'step-limit',
+      `the result of step "${name}" has ${result.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and return the key`,
+    );
   }
 
   /** Never throws: the step's work is done, and its JSON can be recorded. */
@@ -373,18 +392,9 @@ export class StepCalls {
   }
 }
 
-/** Fails permanently, because a retry would repeat the step's side effect and fail again. */
-function resultText({ name }: StepRef, value: unknown, cluster: ClusterMode): string {
-  let result: string;
-  try {
-    result = cluster.has('exact-results') ? plainText(value) : jsonText(value);
-  } catch (cause) {
-    const text = `the result of step "${name}" is not JSON: return only the fields that you need (${Object(cause).message})`;
-    throw new QuorateError('step-limit', text, { cause });
-  }
-  if (result.length <= stepResultSizeMax) return result;
-  throw new QuorateError(
-    'step-limit',
-    `the result of step "${name}" has ${result.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and return the key`,
-  );
+const noResult: ResultTexts = { result: undefined, exact: undefined };
+
+interface ResultTexts {
+  readonly result: string | undefined;
+  readonly exact: string | undefined;
 }

@@ -120,7 +120,4 @@ export async function rejects(
 }
 
 /** A value that no step can record. */
-export function cycle(): object {
-  const value = {};
-  return Object.assign(value, { value });
-}
+export const oversized = (): string => 'x'.repeat(300_000);

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { allowMisplacedCalls } from '../support/lenient-runs.ts';
-import { cycle, fail } from '../support/rig.ts';
+import { fail, oversized } from '../support/rig.ts';
 import { running, type workflowRig } from '../support/workflow-rig.ts';
 
 type Rig = ReturnType<typeof workflowRig>;
@@ -112,7 +112,7 @@ describe('a workflow that fails', () => {
 
 describe('the item fails without running a catch block', () => {
   it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
-    ['is not JSON', (run) => run.step('ship', cycle)],
+    ['characters of JSON', (run) => run.step('ship', oversized)],
     ['attempts', (run) => run.step('ship', () => {}, { attempts: -1 })],
     ['distinct names', (run) => Promise.all([1, 2].map((n) => run.step('ship', () => n)))],
   ])('for an error that mentions "%s", and releases its lock', async (text, attempt) => {
@@ -144,7 +144,10 @@ describe('the item fails without running a catch block', () => {
 
 it('the loser of a race cannot fail the item with a result that cannot be stored', async () => {
   const t = await compensating(async (run, { sleep }) => {
-    await Promise.race([run.step('slow', () => sleep(200).then(cycle)), run.sleep('short', 100)]);
+    await Promise.race([
+      run.step('slow', () => sleep(200).then(oversized)),
+      run.sleep('short', 100),
+    ]);
     await run.sleep('long', 1_000);
   });
   expect((await t.item()).state).toBe('completed');
@@ -153,7 +156,9 @@ it('the loser of a race cannot fail the item with a result that cannot be stored
 it('a deadline does not win a race after the winner returned a result that cannot be stored', async () => {
   const t = await compensating(async (run, { sleep }) => {
     void run.step('other', () => sleep(500));
-    if ((await Promise.race([run.step('ship', cycle), run.sleep('deadline', 100)])) === undefined)
+    if (
+      (await Promise.race([run.step('ship', oversized), run.sleep('deadline', 100)])) === undefined
+    )
       await fail();
   });
   expect([(await t.item()).failedStep, t.seen]).toEqual(['ship', []]);

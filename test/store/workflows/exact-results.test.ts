@@ -75,3 +75,32 @@ it('returns plain JSON until the release level is active', async () => {
   vi.spyOn(cluster, 'has').mockImplementation((name) => name !== 'exact-results' && has(name));
   expect((await record(new Set([1]), 1, store)).seen).toStrictEqual([{}, {}]);
 });
+
+it('lets a run ignore a result that has no JSON, and fails it for reading one', async () => {
+  const response = { status: 200, request: {} };
+  Object.assign(response.request, { response });
+  const { seen, plain } = await record(response);
+  expect([seen.length, plain]).toEqual([2, {}]);
+  for (const result of seen)
+    for (const read of [
+      (it: typeof response) => it.status,
+      (it: typeof response) => ({ ...it }),
+      (it: typeof response) => 'status' in it,
+      String,
+    ])
+      expect(() => read(Object(result))).toThrow('the result of step "s" is not JSON');
+
+  await using store = memoryStore();
+  const queue = store.queue('q');
+  const charge = vi.fn(() => response);
+  void queue.work(async (reads, run) => {
+    const result = await run.step('s', charge);
+    return reads ? result.status : result;
+  });
+  const [returned, read] = [await queue.push(false), await queue.push(true)];
+  await expect(queue.result(returned)).rejects.toThrow('not JSON');
+  await expect(queue.result(read)).rejects.toThrow('is not JSON');
+  expect(await queue.get(returned)).toMatchObject({ state: 'completed' });
+  expect(await queue.get(read)).toMatchObject({ state: 'failed' });
+  expect(charge).toHaveBeenCalledTimes(2);
+});

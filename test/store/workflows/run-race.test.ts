@@ -4,7 +4,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { allowMisplacedCalls } from '../support/lenient-runs.ts';
-import { cycle, fail, forever, rejects, whenAborted } from '../support/rig.ts';
+import { fail, forever, oversized, rejects, whenAborted } from '../support/rig.ts';
 import { running, type workflowRig } from '../support/workflow-rig.ts';
 
 type Rig = ReturnType<typeof workflowRig>;
@@ -55,7 +55,7 @@ describe('a loser', () => {
     ],
     [
       'whose result cannot be stored has succeeded',
-      (run, t) => run.step('s', () => t.sleep(200).then(cycle)),
+      (run, t) => run.step('s', () => t.sleep(200).then(oversized)),
       { succeeded: ['s'], returnedMs: 200 },
     ],
     [

@@ -5,11 +5,11 @@ import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { type ItemRun, json, memoryStore, type QueueOptions } from '../../../src/store.ts';
 import { allowMisplacedCalls } from '../support/lenient-runs.ts';
 import {
-  cycle,
   failing,
   forever,
   losingReply,
   numbers,
+  oversized,
   rejects,
   rig,
   whenAborted,
@@ -317,7 +317,7 @@ it('step(), sleep(), waitFor() and send() reject invalid arguments, and results 
       'invalid-name',
     );
     await rejects(run.step('s', 1 as never), 'invalid-config');
-    await rejects(run.step('s', cycle), 'step-limit');
+    await rejects(run.step('s', oversized), 'step-limit');
     for (const ms of ['1' as never, Number.NaN])
       await rejects(run.sleep('s', ms), 'invalid-config', 'durationMs');
     await rejects(run.waitFor('s', { timeoutMs: Number.NaN }), 'invalid-config', 'timeoutMs');
@@ -403,13 +403,15 @@ it('a worker records a running step before it suspends the item for a concurrent
   expect(seen).toEqual(['slow']);
 });
 
-it('an item fails without rerunning the step when a step returns a value that is not JSON', async () => {
+it('an item fails without rerunning the step when a step returns too much', async () => {
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q');
   let charges = 0;
-  void queue.work((_, run) => run.step('charge', () => ++charges && cycle()));
+  void queue.work((_, run) => run.step('charge', () => ++charges && oversized()));
   const result = queue.result(await queue.push(1));
-  await expect(cluster.within(60_000, result)).rejects.toThrow('step "charge" is not JSON');
+  await expect(cluster.within(60_000, result)).rejects.toThrow(
+    'step "charge" has 300002 characters',
+  );
   expect(charges).toBe(1);
 });
 

@@ -9,12 +9,12 @@ import {
   type WorkflowRun,
 } from '../../../src/store.ts';
 import {
-  cycle,
   fail,
   failing,
   forever,
   losingReply,
   numbers,
+  oversized,
   rejects,
   rig,
   whenAborted,
@@ -232,7 +232,7 @@ describe('a step that has failed with no retries left', () => {
       const permanent = () => Promise.reject(new PermanentError(`${seen.push('p')}`));
       await run.step('permanent', permanent).catch(() => {});
       await run.sleep('replay', 10);
-      await run.step('json', () => seen.push('json') && cycle());
+      await run.step('json', () => seen.push('json') && oversized());
     });
     await t.pass(60_000);
     expect(t.seen).toEqual(['p', 'json']);
