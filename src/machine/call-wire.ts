@@ -2,8 +2,10 @@
  * Encodes calls to a typed machine. This needs only the definition and no replica, so a stateless
  * client validates and encodes its calls exactly as a member does.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { encodeEntry } from './command-wire.ts';
+import { inputDigest } from './input-digest.ts';
 import type { DefinitionFacts } from './shape.ts';
 import { checked } from './standard-schema.ts';
 import { encodeValue } from './value-writer.ts';
@@ -24,6 +26,17 @@ export function encodeCommand(
     encodeEntry({ type: 'command', version, needs, name, input: value });
   const value = checked(command.schema, input);
   return value instanceof Promise ? value.then(encoded) : encoded(value);
+}
+
+/** The digest that a command's entry needs if the caller may repeat it, and a schema converts its input. */
+export function givenDigestOf(
+  { commands }: Pick<DefinitionFacts, 'commands'>,
+  name: string,
+  input: unknown,
+  options: { readonly idempotencyKey?: unknown; readonly session?: unknown } | undefined,
+): number | undefined {
+  if ((options?.idempotencyKey ?? options?.session) === undefined) return undefined;
+  return commands.get(name)?.schema === undefined ? undefined : inputDigest('', input);
 }
 
 /**

@@ -5,6 +5,7 @@
  *     kind byte 2 · member · version                             announces a supported version
  *     kind byte 3 · version                                      activates a version
  *     kind byte 4 · version                                      the same, keeping plain values
+ *     digest mark · digest of the caller's input · command      since `strict-groups`
  *
  * Plain values are the state fields that are not collections. Kind 3 resets them to their initial
  * value. It is written for a machine with `prefill: false`, and while a member may not know kind 4.
@@ -18,6 +19,9 @@ const ANNOUNCE = 2;
 const ACTIVATE = 3;
 const ACTIVATE_KEEPING = 4;
 
+/** Release 0.8 reads this as a command that no version has, so it never logs what follows. */
+const digestMark = { version: 2 ** 48, needs: 0, name: '\0digest' } as const;
+
 /** Identifies the command in an entry. */
 export interface CommandHead {
   /** The version of the definition that wrote the entry. */
@@ -25,6 +29,8 @@ export interface CommandHead {
   /** The oldest version that has this command in this form. */
   readonly needs: number;
   readonly name: string;
+  /** The digest of the input before its schema converted it. */
+  readonly givenDigest?: number | undefined;
 }
 
 /** An entry of a typed machine. */
@@ -58,6 +64,12 @@ export function encodeEntry(entry: TypedEntry): Uint8Array {
   }
 }
 
+export function withGivenDigest(command: Uint8Array, digest: number): Uint8Array {
+  const { version, needs, name } = digestMark;
+  writer.clear().byte(COMMAND).number(version).number(needs).text(name);
+  return writer.number(digest).raw(command).take();
+}
+
 /** @throws QuorateError `malformed-message` */
 export function decodeEntry(bytes: Uint8Array): TypedEntry {
   const reader = new ValueReader(bytes);
@@ -69,17 +81,27 @@ export function decodeEntry(bytes: Uint8Array): TypedEntry {
 /** Decodes a command entry's header, but not its input. @throws as {@link decodeEntry} */
 export function decodeHead(bytes: Uint8Array): CommandHead | undefined {
   const reader = new ValueReader(bytes);
-  if (reader.byte() !== COMMAND) return undefined;
-  return { version: reader.number(), needs: reader.number(), name: reader.text() };
+  return reader.byte() === COMMAND ? readHead(reader) : undefined;
+}
+
+function readHead(reader: ValueReader): CommandHead {
+  const readFields = () => ({
+    version: reader.number(),
+    needs: reader.number(),
+    name: reader.text(),
+  });
+  const head = readFields();
+  if (head.version !== digestMark.version || head.name !== digestMark.name) return head;
+  const givenDigest = reader.number();
+  if (reader.byte() === COMMAND) return { ...readFields(), givenDigest };
+  throw new QuorateError('malformed-message', "a machine's entry has a digest, but no command");
 }
 
 function read(reader: ValueReader): TypedEntry {
   const kind = reader.byte();
   if (kind === COMMAND) {
-    const version = reader.number();
-    const needs = reader.number();
-    const name = reader.text();
-    return { type: 'command', version, needs, name, input: reader.value() };
+    const { version, needs, name, givenDigest } = readHead(reader);
+    return { type: 'command', version, needs, name, givenDigest, input: reader.value() };
   }
   if (kind === ANNOUNCE) {
     return { type: 'announce', member: reader.number(), version: reader.number() };

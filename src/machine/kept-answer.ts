@@ -1,7 +1,7 @@
 /**
  * What a session keeps of a call besides its outcome, so that a reused key never answers another call:
  *
- *     kind byte 3 · hash of the command's name · digest of its input · outcome
+ *     kind byte 3 · hash of the command's name · digests of its input after and before the schema · outcome
  *
  * An outcome starts with a lower byte. One that was kept before `strict-groups` stands alone.
  */
@@ -25,6 +25,7 @@ export function answerOfCall(command: Uint8Array, outcome: Uint8Array): Uint8Arr
     .byte(OF_CALL)
     .number(textHash(call.name))
     .number(call.digest)
+    .number(call.givenDigest)
     .raw(outcome)
     .take();
 }
@@ -33,19 +34,24 @@ export function answerOfCall(command: Uint8Array, outcome: Uint8Array): Uint8Arr
 export function repeatedAnswer(command: Uint8Array, answer: Uint8Array): Outcome | string {
   if (answer[0] !== OF_CALL) return decodeOutcome(answer);
   const reader = new ValueReader(answer.subarray(1));
-  const [nameHash, digest] = [reader.number(), reader.number()];
+  const [nameHash, digest, givenDigest] = [reader.number(), reader.number(), reader.number()];
   const call = callIn(command);
   if (call === undefined || textHash(call.name) !== nameHash) return call?.name ?? '';
-  if (call.digest !== digest) return { ok: false, error: reusedKey(call.name) };
+  // A schema may add a generated default or drop a timestamp, so either match counts.
+  if (call.digest !== digest && call.givenDigest !== givenDigest)
+    return { ok: false, error: reusedKey(call.name) };
   return decodeOutcome(reader.raw(reader.remaining));
 }
 
 /** It decodes the entry anew, because the command may have changed its input. */
-function callIn(command: Uint8Array): { name: string; digest: number } | undefined {
+function callIn(
+  command: Uint8Array,
+): { name: string; digest: number; givenDigest: number } | undefined {
   try {
     const entry = decodeEntry(command);
     if (entry.type !== 'command') return undefined;
-    return { name: entry.name, digest: inputDigest('', entry.input) ?? 0 };
+    const digest = inputDigest('', entry.input) ?? 0;
+    return { name: entry.name, digest, givenDigest: entry.givenDigest ?? digest };
   } catch (error) {
     // Applying a malformed entry reports that.
     if (error instanceof QuorateError) return undefined;

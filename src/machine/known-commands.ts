@@ -55,8 +55,8 @@ export function versionRefusal(
   return new QuorateError('machine-too-old', message);
 }
 
-/** Returns an error if the command of this name must not be logged. */
-export type CommandCheck = (name: string) => QuorateError | undefined;
+/** Returns an error if the command must not be logged. */
+export type CommandCheck = (head: CommandHead) => QuorateError | undefined;
 
 /** Returns an error if a version that would run the command lacks it, so it must not be logged. */
 export function foreignCommand(
@@ -69,7 +69,7 @@ export function foreignCommand(
   const { name, needs, version } = head;
   const lacksIt = (each: DefinitionFacts): boolean =>
     needs <= each.version && each.version <= version && !each.commands.has(name);
-  return chain.some(lacksIt) ? unknown('command', name) : check?.(name);
+  return chain.some(lacksIt) ? unknown('command', name) : check?.(head);
 }
 
 /** Malformed entries are rejected later, on apply. */

@@ -1,4 +1,5 @@
 /** A group's commands get the rules of a store's machines from an entry of its log on. */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { allFeatures, type Features } from '../../src/base/features.ts';
 import { joinBytes } from '../../src/base/join-bytes.ts';

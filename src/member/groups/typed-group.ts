@@ -6,9 +6,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import type { Engine } from '../../engine/engine.ts';
-import { callsFor } from '../../machine/call-wire.ts';
+import { callsFor, givenDigestOf, unknown } from '../../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
 import type { Changes } from '../../machine/change-history.ts';
+import { withGivenDigest } from '../../machine/command-wire.ts';
 import type { AnyDefinition } from '../../machine/definition.ts';
 import {
   asyncCommands,
@@ -126,7 +127,10 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     }
     const raising = new VersionRaising(this, init.host);
     this.#gate = new CommandGate(this, init.host);
-    init.machine.gate = (name) => this.#nondeterminism(name) ?? this.#gate.refusal(name);
+    init.machine.gate = ({ name, givenDigest }) =>
+      givenDigest === undefined || this.#takesDigests
+        ? (this.#nondeterminism(name) ?? this.#gate.refusal(name))
+        : unknown('command', `${name} with a digest`);
     const stopOffering = init.host.commandOffers.add(this.#gate);
     const watch = (): void => {
       raising.update();
@@ -225,23 +229,34 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     return this.runLeading(run, options);
   }
 
+  get #takesDigests(): boolean {
+    return this.#typedHost.engine.has('strict-groups');
+  }
+
   /** Not `async`, which would cost promises of its own for each command. */
   #command(name: string, input: unknown, options: ProposeOptions = {}): Promise<unknown> {
     try {
+      const digest = givenDigestOf(this.machine.definition, name, input, options);
       const encoded = this.machine.encode(name, input);
       const answer =
         encoded instanceof Uint8Array
-          ? this.#proposeCommand(name, encoded, options)
-          : encoded.then((bytes) => this.#proposeCommand(name, bytes, options));
+          ? this.#proposeCommand(name, encoded, options, digest)
+          : encoded.then((bytes) => this.#proposeCommand(name, bytes, options, digest));
       return this.machine.failedMigration === undefined ? answer : this.#explained(answer);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  #proposeCommand(name: string, bytes: Uint8Array, options: ProposeOptions): Promise<unknown> {
+  #proposeCommand(
+    name: string,
+    bytes: Uint8Array,
+    options: ProposeOptions,
+    digest: number | undefined,
+  ): Promise<unknown> {
     const error = this.#nondeterminism(name);
     if (error !== undefined) return Promise.reject(error);
+    if (digest !== undefined && this.#takesDigests) bytes = withGivenDigest(bytes, digest);
     if (this.#gate.refusal(name) === undefined) return super.propose(bytes, options);
     // Members that start together need a moment to learn which commands the others have.
     const checked = readOptions(options, proposeOptionNames);
