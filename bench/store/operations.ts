@@ -16,7 +16,7 @@ import {
   whole,
   withSystems,
 } from './rounds.ts';
-import type { Row, WorkerCommand } from './worker.ts';
+import type { MachineRow, Row, WorkerCommand } from './worker.ts';
 
 type Systems = readonly System<WorkerCommand>[];
 
@@ -35,9 +35,11 @@ const targets: Record<Row, number> = {
 
 const worker = new URL('./worker.js', import.meta.url);
 const rows = (Object.keys(targets) as Row[]).filter((row) => only.test(row));
+const machineRows: MachineRow[] = ["a machine's command", 'a command that reads 1,000 objects'];
+const buildRows = [...rows, ...machineRows.filter((row) => only.test(row))];
 const roundMs = durationMs / 3;
 
-async function measureRow(systems: Systems, row: Row): Promise<Round[][]> {
+async function measureRow(systems: Systems, row: Row | MachineRow): Promise<Round[][]> {
   const lanes = row === 'lock, one name' ? 8 : 32;
   for (const { run } of systems) {
     if (row === 'drain')
@@ -103,7 +105,7 @@ async function compareWithBuild(directory: string): Promise<void> {
   const builds: Subject[] = [{ contender: 'quorate' }, { contender: 'quorate', build }];
   const measureRows = async (systems: Systems): Promise<Round[][][]> => {
     const results = [];
-    for (const row of rows) results.push(await measureRow(systems, row));
+    for (const row of buildRows) results.push(await measureRow(systems, row));
     return results;
   };
   const first = await withSystems(worker, builds, measureRows);
@@ -111,7 +113,7 @@ async function compareWithBuild(directory: string): Promise<void> {
   console.log(
     `| Operations per second | This build | ${directory} | Ratio | Ratio of CPU per operation |\n|---|--:|--:|--:|--:|`,
   );
-  for (const [at, row] of rows.entries()) {
+  for (const [at, row] of buildRows.entries()) {
     const own = [...first[at]![0]!, ...swapped[at]![1]!];
     const other = [...first[at]![1]!, ...swapped[at]![0]!];
     printRow([
@@ -124,8 +126,8 @@ async function compareWithBuild(directory: string): Promise<void> {
 }
 
 export async function printOperations(): Promise<void> {
-  if (rows.length === 0) return;
   if (flags.against !== undefined) return compareWithBuild(flags.against);
+  if (rows.length === 0) return;
   const contenders = ['quorate', 'fixed', 'single', 'synced'] as const;
   await withSystems(
     worker,

@@ -1,5 +1,7 @@
 /** An application process for the rows that compare single operations with Redis. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Store } from '../../src/store.ts';
 import {
   any,
   concurrency,
@@ -8,15 +10,18 @@ import {
   connectRedis,
   contender,
   library,
+  loadQuorate,
   repeat,
   value,
 } from './application.ts';
 import { type Measured, serve } from './protocol.ts';
 
 export type Row = keyof Awaited<ReturnType<typeof onQuorate>>;
+/** Redis has no equivalent, so only builds are compared on these. */
+export type MachineRow = keyof Awaited<ReturnType<typeof onMachine>>;
 
 export interface WorkerCommand {
-  readonly row: Row;
+  readonly row: Row | MachineRow;
   readonly lanes: number;
   readonly durationMs: number;
   /** Block the event loop for 50 ms at a time. */
@@ -31,8 +36,7 @@ async function handle(): Promise<void> {
   drainedAtMs = performance.now();
 }
 
-async function onQuorate() {
-  const store = await connectQuorate();
+async function onQuorate(store: Store) {
   const queue = store.queue('q');
   const limit = (key: string) => store.limit(key, { points: 1e9, perMs: 60_000 });
   return {
@@ -46,6 +50,29 @@ async function onQuorate() {
     push: () => queue.push({ value }),
     drain: (durationMs = 0) =>
       queue.work(handle, { concurrency, signal: AbortSignal.timeout(Math.ceil(durationMs)) }),
+  };
+}
+
+async function onMachine(store: Store) {
+  const { machine, map } = await loadQuorate();
+  const definition = machine({
+    state: { rows: map<number, { count: number; note: string }>() },
+    commands: {
+      add({ rows }, key: number) {
+        rows.set(key, { count: (rows.get(key)?.count ?? 0) + 1, note: 'x' });
+      },
+      total({ rows }) {
+        let count = 0;
+        for (const row of rows.values()) count += row.count;
+        rows.set(0, { count: count % 1_000, note: 'x' });
+      },
+    },
+  });
+  const { commands } = await store.machine('rows', definition);
+  await Promise.all(Array.from({ length: 1_000 }, (_, key) => commands.add(key)));
+  return {
+    "a machine's command": () => commands.add(any() % 1_000),
+    'a command that reads 1,000 objects': () => commands.total(),
   };
 }
 
@@ -86,11 +113,15 @@ async function onRedis(): Promise<Record<Row, (durationMs?: number) => unknown>>
   };
 }
 
-const operations = await (contender === 'quorate' || contender === 'fixed'
-  ? onQuorate()
-  : onRedis());
+const store = contender === 'quorate' || contender === 'fixed' ? await connectQuorate() : undefined;
+const operations = await (store === undefined ? onRedis() : onQuorate(store));
+let commands: Awaited<ReturnType<typeof onMachine>> | undefined;
 
 async function measure({ row, lanes, durationMs, blocks }: WorkerCommand): Promise<Measured> {
+  if (row === "a machine's command" || row === 'a command that reads 1,000 objects') {
+    commands ??= await onMachine(store!);
+    return repeat(commands[row], durationMs, lanes);
+  }
   const startMs = performance.now();
   const endMs = startMs + durationMs;
   if (row === 'drain') {
