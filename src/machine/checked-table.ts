@@ -50,8 +50,8 @@ class CheckedTable implements CollectionTable {
   }
 
   set(key: Key, value: unknown): void {
-    this.unchecked.set(key, value);
-    this.#checks()?.wrote(this, key, value);
+    const frozen = this.unchecked.set(key, value);
+    this.#checks()?.wrote(this, key, value, frozen);
   }
 
   delete(key: Key): boolean {
@@ -66,8 +66,15 @@ class CheckedTable implements CollectionTable {
   }
 
   *entries(range?: ScanRange): IterableIterator<[Key, unknown]> {
+    let [reads, isAlone] = [0, true];
     for (const entry of this.unchecked.entries(range)) {
-      entry[1] = this.#read(entry[0], entry[1]);
+      const [key, value] = entry;
+      const checks = typeof value === 'object' && value !== null ? this.#checks() : undefined;
+      // A scan meets each entry once, so only another call can have read it.
+      if (checks !== undefined) {
+        isAlone &&= checks.reads === reads++;
+        entry[1] = checks.read(this, key, value as object, isAlone);
+      }
       yield entry;
     }
   }

@@ -43,7 +43,7 @@ export class MemoryTable implements Table, Recorder {
     return this.#tree.get(key) !== absent;
   }
 
-  set(key: Key, value: unknown): void {
+  set(key: Key, value: unknown): unknown {
     this.#journal.check();
     const frozenKey = freezeKey(key);
     const frozen = freezeValue(value);
@@ -54,6 +54,7 @@ export class MemoryTable implements Table, Recorder {
       throw new QuorateError('over-quota', message, { details: { part: this.name } });
     }
     this.#journal.record(this, frozenKey, before, frozen);
+    return frozen;
   }
 
   delete(key: Key): boolean {

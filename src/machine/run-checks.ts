@@ -34,9 +34,11 @@ export class RunChecks {
   fault: QuorateError | undefined;
   readonly #isCommand: boolean;
   /** By frozen value, so that two reads of an entry give the same object. */
-  #copies: Map<object, object> | undefined;
+  #copies: Map<unknown, object> | undefined;
+  /** How many of `#watched` are in `#copies`, which a run that only scans never needs. */
+  #indexed = 0;
   #watched: Watched[] = [];
-  #readsLeft = watchedMax;
+  #reads = 0;
   /** Without a key, the field was cleared. */
   readonly #writes: { readonly field: Field; readonly key: Key | undefined }[] = [];
 
@@ -44,28 +46,37 @@ export class RunChecks {
     this.#isCommand = kind === 'command';
   }
 
-  /** Returns what the handler gets for a table's value. */
-  read(field: Field, key: Key, stored: object): object {
+  /** The number of objects that the handler has got. */
+  get reads(): number {
+    return this.#reads;
+  }
+
+  /**
+   * Returns what the handler gets for a table's value.
+   * @param isFirst whether the caller knows that this run has not read the entry
+   */
+  read(field: Field, key: Key, stored: object, isFirst = this.#reads === 0): object {
     const isShared = Object.isFrozen(stored);
-    const known = isShared ? this.#copies?.get(stored) : undefined;
+    const known = isShared && !isFirst ? this.#copyOf(stored) : undefined;
     if (known !== undefined) return known;
-    if (--this.#readsLeft === 0) this.#forgetUnchanged();
+    if (++this.#reads % watchedMax === 0) this.#forgetUnchanged();
     const value = isShared ? mutableCopy(stored) : stored;
-    if (isShared) this.#copies = (this.#copies ?? new Map()).set(stored, value);
-    if (this.#isCommand)
+    if (isShared || this.#isCommand)
       this.#watch(field, key, value, isShared ? stored : freezeValue(stored), false);
     return value;
   }
 
-  wrote(field: Field, key: Key | undefined, value?: unknown): void {
+  /** @param frozen the value as `freezeValue` returns it, if the table has that */
+  wrote(field: Field, key: Key | undefined, value?: unknown, frozen?: unknown): void {
     this.#writes.push({ field, key: key === undefined ? key : freezeKey(key) });
     if (typeof value === 'object' && value !== null)
-      this.#watch(field, key!, value, freezeValue(value), true);
+      this.#watch(field, key!, value, frozen ?? freezeValue(value), true);
   }
 
   /** Call it when the handler has returned. @throws QuorateError `read-only`, or the fault */
   finish(): void {
     if (this.fault !== undefined) throw this.fault;
+    if (!this.#isCommand) return;
     const changed = this.#watched.filter(hasChanged);
     if (changed.length === 0) return;
     const lastWrite = this.#lastWrites();
@@ -83,10 +94,20 @@ export class RunChecks {
     this.#watched.push({ field, key: freezeKey(key), value, frozen, writes, wasSet });
   }
 
+  #copyOf(stored: object): object | undefined {
+    this.#copies ??= new Map();
+    while (this.#indexed < this.#watched.length) {
+      const { frozen, value, wasSet } = this.#watched[this.#indexed++]!;
+      if (!wasSet) this.#copies.set(frozen, value);
+    }
+    return this.#copies.get(stored);
+  }
+
   #forgetUnchanged(): void {
-    this.#watched = this.#watched.filter((each) => each.wasSet || hasChanged(each));
+    const mayBeLost = (each: Watched) => this.#isCommand && (each.wasSet || hasChanged(each));
+    this.#watched = this.#watched.filter(mayBeLost);
     this.#copies = undefined;
-    this.#readsLeft = watchedMax;
+    this.#indexed = this.#watched.length;
   }
 
   /** Returns a function that gives the number of an entry's last write, or 0. */

@@ -20,8 +20,11 @@ export interface CollectionTable {
   readonly size: number;
   get(key: Key): unknown | Absent;
   has(key: Key): boolean;
-  /** @throws QuorateError `read-only`, `over-quota`, `unsupported-value`, `value-too-large` */
-  set(key: Key, value: unknown): void;
+  /**
+   * @returns the value as `freezeValue` returns it, if the table keeps that
+   * @throws QuorateError `read-only`, `over-quota`, `unsupported-value`, `value-too-large`
+   */
+  set(key: Key, value: unknown): unknown;
   /** Returns whether the key existed. */
   delete(key: Key): boolean;
   clear(): void;

@@ -156,3 +156,21 @@ test('a new group is strict from its first command, and logs none that reads the
   );
   expect(await mended!.commands.stamp()).toBeGreaterThan(0);
 });
+
+test.each([
+  'for (const row of state.rows.values()) row.n++; return state.rows.get("b").n',
+  'state.rows.get("b").n++; return [...state.rows.values()][1].n',
+  'for (const row of state.rows.values()) if (row.n === 1) state.rows.get("b").n++; else return row.n',
+  'for (const row of state.rows.values()) if (row.n === 1) [...state.rows.values()][1].n++; else return row.n',
+])('scans and lookups share an entry: %s', (code) => {
+  const { ask, call } = replica(allFeatures);
+  expect([ask(code), call('evaluate', code)]).toEqual([3, 'read-only']);
+});
+
+test('a property that replaces an undefined one is a change', () => {
+  const { call } = replica(allFeatures);
+  call('evaluate', 'state.rows.set("a", { n: undefined })');
+  expect(call('evaluate', 'const row = state.rows.get("a"); delete row.n; row.m = 1')).toBe(
+    'read-only',
+  );
+});

@@ -45,7 +45,7 @@ export class FieldTable implements CollectionTable {
     return this.#entry(key) !== undefined;
   }
 
-  set(key: Key, value: unknown): void {
+  set(key: Key, value: unknown): unknown {
     const { name, entriesMax } = this.#init;
     const isLimited = entriesMax < entriesMaxDefault;
     if (isLimited && !this.has(key) && this.size >= entriesMax) {
@@ -56,9 +56,10 @@ export class FieldTable implements CollectionTable {
     const encoded = encodeValue(peekValue(frozen));
     this.#change(key, { value: frozen, encoded });
     const scope = this.#init.scope();
-    if (!this.#hasLaterProperties(scope)) return;
+    if (!this.#hasLaterProperties(scope)) return frozen;
     scope.batch!.readShape();
     scope.shape = written(scope.shape, name, value, this.#init.initial);
+    return frozen;
   }
 
   delete(key: Key): boolean {
