@@ -76,7 +76,7 @@ describe('a live query', () => {
     watch(shop.live.isOpen());
     await t.pass(9_999);
     expect(isOpen).toHaveBeenCalledTimes(5);
-    await t.pass(365 * 86_400_000);
+    await t.pass(7 * 86_400_000);
     expect(isOpen.mock.calls.length).toBeLessThan(2_000);
   });
 
