@@ -26,7 +26,7 @@ const sectionsOf = (etcdCodes) => [
     pattern: anyOf(`
       aborted access-denied answer-not-kept authentication-failed closing compacted invalid-config
       invalid-input invalid-name item-* job-not-scheduled lock-lost lock-taken no-leader no-space
-      out-of-range outcome-unknown request-too-large reserved-key step-limit store-overloaded
+      out-of-range outcome-unknown output-too-large request-too-large reserved-key step-limit store-overloaded
       subscriber-behind timeout too-many-operations unsupported-value value-too-large
       session-conflict workflow-mismatch`),
   },

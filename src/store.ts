@@ -101,6 +101,7 @@ export type { LimitAnswer, LimitOptions, QuotaOptions } from './store/counters/l
 export {
   type ItemRun,
   type Jsonified,
+  type Output,
   PermanentError,
   type StepResult,
   type StepRun,
@@ -149,6 +150,14 @@ export type {
   StoreQueryOptions,
 } from './store/machines/store-machine.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
+export type {
+  OutputChunk,
+  OutputEvent,
+  OutputOptions,
+  OutputReader,
+  OutputSoFar,
+  OutputState,
+} from './store/output/types.ts';
 export type { LiveConcurrency } from './store/queues/concurrency.ts';
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';

@@ -89,6 +89,7 @@ const behaviours = {
     'kept-ids',
     'key-timers',
     'long-backoffs',
+    'output',
     'producer-retries',
     'prompt-stop-checks',
     'recovered-time',

@@ -279,6 +279,7 @@ export const errorCodes = {
     retryable: false,
     meaning: 'A run has too many steps or events, or their results are too large.',
   },
+  'output-too-large': { retryable: false, meaning: "A job's output would exceed 16 MiB." },
   'item-not-found': {
     retryable: false,
     meaning: 'The queue has no item with this id, or no longer retains it.',

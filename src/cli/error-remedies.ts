@@ -187,7 +187,8 @@ export const errorRemedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'workflow-mismatch':
     'Restore the code, or guard the change with `run.patched()`, then `retry(id)`.',
   'step-limit': 'Store large data under a key, and continue long loops with `run.continueAsNew()`.',
-  'item-not-found': 'Check the id, or raise `keepCompleted`.',
+  'output-too-large': 'Store large data elsewhere, and write a reference.',
+  'item-not-found': 'Check the id, or raise `keepCompleted` or `keepOutput`.',
   'job-not-scheduled': 'Check the name, and start an instance that calls `schedule()` for it.',
   'item-exists': "Use another id, `discard(id)` a finished item, or pass `ifExists: 'replace'`.",
   'item-failed': 'Fix the cause and call `retry(id)`.',

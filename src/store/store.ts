@@ -475,17 +475,17 @@ export class Store extends Keyspace<string> {
    * await mails.work(({ to }) => send(to), { concurrency: 4 });
    * ```
    */
-  queue<Value = Json, Given = Value>(
+  queue<Value = Json, Given = Value, Chunk = unknown, GivenChunk = unknown>(
     name: string,
     format: FormatLike<Value, Given>,
-    options?: QueueOptions,
-  ): Queue<Value, Given>;
+    options?: QueueOptions<Chunk, GivenChunk>,
+  ): Queue<Value, Given, Chunk, GivenChunk>;
   /** A job queue, with the format `json()`. */
-  queue<Value = Json, Given = Value>(
+  queue<Value = Json, Given = Value, Chunk = unknown, GivenChunk = unknown>(
     name: string,
     format?: FormatLike<Value, Given>,
-    options?: QueueOptions,
-  ): Queue<Jsonified<Value>, Given>;
+    options?: QueueOptions<Chunk, GivenChunk>,
+  ): Queue<Jsonified<Value>, Given, Chunk, GivenChunk>;
   queue(
     name: string,
     format: FormatLike<unknown> = json<unknown>(),
@@ -499,17 +499,31 @@ export class Store extends Keyspace<string> {
    *
    * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
    */
-  workflow<Value = Json, Result = unknown, Events = AnyEvents, Given = Value>(
+  workflow<
+    Value = Json,
+    Result = unknown,
+    Events = AnyEvents,
+    Given = Value,
+    Chunk = unknown,
+    GivenChunk = unknown,
+  >(
     name: string,
     format: FormatLike<Value, Given>,
-    options?: WorkflowOptions,
-  ): Workflow<Value, Result, Events, Given>;
+    options?: WorkflowOptions<Chunk, GivenChunk>,
+  ): Workflow<Value, Result, Events, Given, Chunk, GivenChunk>;
   /** A durable workflow, with the format `json()`. */
-  workflow<Value = Json, Result = unknown, Events = AnyEvents, Given = Value>(
+  workflow<
+    Value = Json,
+    Result = unknown,
+    Events = AnyEvents,
+    Given = Value,
+    Chunk = unknown,
+    GivenChunk = unknown,
+  >(
     name: string,
     format?: FormatLike<Value, Given>,
-    options?: WorkflowOptions,
-  ): Workflow<Jsonified<Value>, Result, Events, Given>;
+    options?: WorkflowOptions<Chunk, GivenChunk>,
+  ): Workflow<Jsonified<Value>, Result, Events, Given, Chunk, GivenChunk>;
   workflow(
     name: string,
     format: FormatLike<unknown> = json<unknown>(),

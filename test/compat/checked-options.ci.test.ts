@@ -164,7 +164,7 @@ function isNested(name: string, types: Type[]): boolean {
 
 /** These hold an object that the caller got from elsewhere. */
 const opaque = new Set(
-  'holding signal logger client store member kv discovery to from cache concurrency storage random clock compression ui surroundings limits caller'.split(
+  'holding signal logger client store member kv discovery to from cache concurrency storage random clock compression ui surroundings limits caller output'.split(
     ' ',
   ),
 );

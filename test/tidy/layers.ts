@@ -117,6 +117,7 @@ export const storeLayers: readonly string[] = [
   'shared-cache',
   'machines',
   'items',
+  'output',
   'schedules',
   'stored-schedules',
   'workflows',

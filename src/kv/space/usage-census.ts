@@ -163,7 +163,7 @@ function userOfKey(key: string): string {
 }
 
 const queueRecord =
-  /^#(?:quorate\/queue|queue|steps|step-page\/[^/]+|step-index|group|successor|ticket|outcome|kept-ids?)\/([^/]+)/;
+  /^#(?:quorate\/queue|queue|steps|step-page\/[^/]+|step-index|group|successor|ticket|outcome|kept-ids?|output(?:-page)?)\/([^/]+)/;
 
 function userOfRecord(key: string): string {
   if (!key.startsWith('#')) return userOfKey(key);

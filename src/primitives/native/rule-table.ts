@@ -13,6 +13,8 @@ import { onKeyRevisionTimer, onKeyTimer, onLongKeyTimer } from '../key-expiry.ts
 import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
+import { appendOutput, readOutput } from '../output/rules.ts';
+import { onShelfTimer } from '../output/shelves.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { onNoticesTimer, subscribeHook, trimNotices } from '../queue/hooks.ts';
 import {
@@ -86,6 +88,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
   [reportStopping, whenStopped, deferRun, whenLaneReady, reportLostClaim],
   [sendOrStart, recordMapList],
+  [appendOutput, readOutput],
   [publish, lastOffset, readTopic, followTopic],
 ];
 
@@ -132,6 +135,7 @@ export const timerHandlers: Readonly<
   [timerKinds.topic]: onTopicTimer,
   [timerKinds.ticket]: onTicketTimer,
   [timerKinds.notices]: onNoticesTimer,
+  [timerKinds.output]: onShelfTimer,
 };
 
 /**

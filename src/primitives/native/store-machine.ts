@@ -11,6 +11,7 @@ import type { AuthIdentity } from '../../mvcc/auth-rules.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
 import type { ByteString } from '../byte-string.ts';
 import { isMovingTimers, moveTimers } from '../key-expiry.ts';
+import { armShelf, storeShelf } from '../output/shelves.ts';
 import { sessionKeys } from '../queue/claims.ts';
 import { loggedQuota, setQuota } from '../queue/kept-ids.ts';
 import { onSessionEnd } from '../queue/work.ts';
@@ -189,7 +190,10 @@ export class StoreMachine {
         this.#view.commit();
       }
       this.#fireTimers(command.batch.length);
-      if (action === 'quota') setQuota(this.#view, Number(latin1(command.batch)));
+      if (action === 'quota') {
+        setQuota(this.#view, Number(latin1(command.batch)));
+        armShelf(this.#view, storeShelf);
+      }
       if (action !== 'commands') return undefined;
       this.#requireReady();
       this.#view.identity = identity;

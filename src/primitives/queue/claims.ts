@@ -3,12 +3,14 @@
  * Most claims last milliseconds, so timeouts and sessions are tracked per queue, and items are
  * looked up only when needed.
  */
+
 import { assert } from '../../base/assert.ts';
 import { type ByteString, sortable } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
+import type { ClaimRef } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import { type Claim, type QueueState, queueKey, type RecordItem, workerOf } from './queue-state.ts';
 import { addCompany, endTrial } from './trials.ts';
@@ -36,6 +38,13 @@ export function isLost({ workers }: Readonly<QueueState>, { lease, token }: Clai
     if (worker.lostToken !== undefined && worker.lease === lease) return token <= worker.lostToken;
   }
   return false;
+}
+
+/** Whether a worker's reference is to this claim, and the claim still lasts. */
+export function isCurrent(queue: Readonly<QueueState>, claim: Claim, ref: ClaimRef): boolean {
+  // A claim outlasts a recovery for a moment, and must not go on if that has lost some of its output.
+  const hasItsOutput = (claim.appends ?? 0) >= (ref.appends ?? 0);
+  return claim.token === ref.token && hasItsOutput && !isLost(queue, claim);
 }
 
 export function addClaim(

@@ -1,5 +1,6 @@
 /** What follows when an item has reached a final state: hooks, parents, its successor and retention. */
 
+import { outputOnFinish } from '../output/item-events.ts';
 import { onItemFinished } from '../workflow/child-links.ts';
 import { deleteStarter, giveBackUnseen } from '../workflow/inbox.ts';
 import {
@@ -29,6 +30,7 @@ export function finishItem(
   body: Uint8Array | undefined,
 ): void {
   const { view, name } = layout;
+  outputOnFinish(layout, item, state);
   if (state !== 'completed') {
     const notices = noticeQueueOf(name, state);
     if (view.records.get(subscriptionKey(notices)) !== undefined)

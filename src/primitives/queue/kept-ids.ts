@@ -90,9 +90,13 @@ export function freeIdsUntil(queue: Queue, state: KeptState, untilMs: number, li
   }
 }
 
-/** The quota that the ids keep to. Undefined until an id has been kept. */
+/** The quota that ids and outputs keep to. Undefined until one has been kept. */
 export const loggedQuota = ({ records }: Pick<NativeView, 'records'>): number | undefined =>
   records.get<Space>(spaceKey)?.quotaBytes;
+
+/** Like {@link loggedQuota}, but makes the leader log its quota if it has not yet. */
+export const useQuota = (view: NativeView): number =>
+  loggedQuota(view) ?? editSpace(view).quotaBytes;
 
 export function setQuota(view: NativeView, quotaBytes: number): void {
   editSpace(view).quotaBytes = quotaBytes;

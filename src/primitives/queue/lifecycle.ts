@@ -140,13 +140,19 @@ export const claimShape = is.object({
 });
 export type ClaimRequest = is.Infer<typeof claimShape>;
 
-export const claimRefShape = is.object({
+const claimRefFields = {
   id: is.name,
   key: is.optional(is.key),
   token: is.count,
   place: is.optional(is.name),
-});
-export type ClaimRef = is.Infer<typeof claimRefShape>;
+};
+export const claimRefShape = is.object(claimRefFields);
+/** For the commands that must follow the claim's output. With more `appends` than the store has, it has ended. */
+export const writingClaimShape = is.object({ ...claimRefFields, appends: is.optional(is.count) });
+export type ClaimRef = is.Infer<typeof writingClaimShape>;
+
+export const featureOfClaim = ({ appends }: ClaimRef): RuleBehaviour | undefined =>
+  appends === undefined ? undefined : 'output';
 
 /** Where a queue keeps its items. Items that it returns may be modified before they are passed back. */
 export interface QueueLayout<Stored extends Item = Item> {

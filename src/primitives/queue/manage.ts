@@ -5,6 +5,8 @@
 
 import { leadingNumber, sortableLength } from '../byte-string.ts';
 import { checkFence, fenceShape } from '../fence.ts';
+import { eraseEndedOutput } from '../output/item-events.ts';
+import { armShelf } from '../output/shelves.ts';
 import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';
 import { checkKeyChoice, checkRewind, resetAttempts, rewind } from '../workflow/rewind.ts';
@@ -25,6 +27,7 @@ export const configureQueue = rule({
   since: 'always',
   args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
   needs({ settings }) {
+    if (settings.keepOutput !== undefined) return 'output';
     if (settings.limitsIds !== undefined) return 'kept-ids';
     return settings.versionTimeoutMs === undefined ? undefined : 'item-versions';
   },
@@ -35,6 +38,7 @@ export const configureQueue = rule({
     const layout = openNativeQueue(view, 'write', queue, feature);
     checkFence(view, holding);
     layout.configure(settings);
+    if (settings.keepOutput !== undefined) armShelf(layout.view, queue);
     return null;
   },
 });
@@ -69,7 +73,7 @@ export const retryItem = rule({
   },
 });
 
-/** Deletes a finished item, which frees its id. */
+/** Deletes a finished item and its output, which frees its id. */
 export const discardItem = rule({
   name: 'discard',
   since: 'always',
@@ -80,7 +84,8 @@ export const discardItem = rule({
     const freesAny = layout instanceof RecordLayout && view.has('purging');
     const item = layout.failed(id) ?? (freesAny ? layout.completedOrCancelled(id) : undefined);
     if (item !== undefined) layout.remove(item);
-    return item !== undefined || (freesAny && freeId(layout, id));
+    const hadOutput = freesAny && eraseEndedOutput(layout, id);
+    return item !== undefined || (freesAny && freeId(layout, id)) || hadOutput;
   },
 });
 

@@ -22,6 +22,7 @@ export const settingsShape = is.object({
   /** The program has chosen a `count` or `bytes` of `keepCompleted` that equals the default. */
   limitsIds: is.optional(is.flag),
   keepFailed: is.optional(retentionShape),
+  keepOutput: is.optional(retentionShape),
   paused: is.optional(is.flag),
   versionTimeoutMs: is.optional(is.duration),
 });
@@ -150,6 +151,8 @@ export interface Claim {
   trial?: Trial | undefined;
   /** Its worker has lost the session, and is still alive. */
   hasSurvived?: boolean;
+  /** How often it has appended to the item's output. */
+  appends?: number;
 }
 
 export interface RecordItem extends Item {
@@ -184,6 +187,8 @@ export interface RecordItem extends Item {
   /** See `workflow/step-keys.ts`. */
   hasStepKeys?: boolean | undefined;
   hasSuccessor?: boolean | undefined;
+  /** Set once it has an output: whether that has had chunks of a recorded step. See `output/item-events.ts`. */
+  output?: 'written' | 'recorded' | undefined;
   /** It has received an event of send-or-start. See `workflow/inbox.ts`. */
   hasStarter?: boolean | undefined;
   /**

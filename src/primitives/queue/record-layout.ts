@@ -1,10 +1,13 @@
 /**
  * Queue items as records with indexes, inside the state machine. Every state change goes through
  * `move`, which keeps counts, indexes, timers and claims consistent.
+ *
+ * Length: its methods share the private indexes and counts that they must change together.
  */
 
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../byte-string.ts';
+import { eraseEndedOutput, outputOnRemove, outputOnRestart } from '../output/item-events.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
@@ -12,7 +15,14 @@ import { onItemRemoved } from '../workflow/child-links.ts';
 import { deleteStarter } from '../workflow/inbox.ts';
 import { deleteJournal } from '../workflow/journal.ts';
 import { deleteStepKeys } from '../workflow/step-keys.ts';
-import { addClaim, isLost, nextToken, noteCancelled, removeClaim, takeUntimed } from './claims.ts';
+import {
+  addClaim,
+  isCurrent,
+  nextToken,
+  noteCancelled,
+  removeClaim,
+  takeUntimed,
+} from './claims.ts';
 import { finishItem } from './finishing.ts';
 import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
@@ -210,6 +220,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   insert(push: NewItem, body: Uint8Array, delayMs: number): RecordItem {
     const queue = this.#edit();
     if (push.chosen) freeId(this, push.id);
+    eraseEndedOutput(this, push.id);
     const item = new PlainItem(push, ++queue.sequence, this.view.nowMs, body.length);
     if (delayMs > 0) item.state = 'delayed';
     if ((push.chosen || item.generation) && this.view.has('incarnations'))
@@ -279,6 +290,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Gives a waiting item to a worker. */
   assign(item: RecordItem, claim: Claim): void {
     this.move(item, 'running');
+    outputOnRestart(this, item);
     if (item.startedMs !== undefined && this.view.has('restart-times'))
       noteRestart(item, this.view.nowMs);
     item.startedMs = this.view.nowMs;
@@ -287,9 +299,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (claim.key !== undefined) this.view.records.set(claim.key, { id: item.id });
   }
 
-  claimed({ id, token }: Pick<ClaimRef, 'id' | 'token'>): RecordItem | undefined {
-    const item = this.unfinished(id);
-    return item?.claim?.token === token && !isLost(this.state, item.claim) ? item : undefined;
+  claimed(ref: ClaimRef): RecordItem | undefined {
+    const item = this.unfinished(ref.id);
+    return item?.claim !== undefined && isCurrent(this.state, item.claim, ref) ? item : undefined;
   }
 
   /** Restarts the visibility timeout of a running item. */
@@ -324,6 +336,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   requeueInTurn(item: RecordItem, delayMs: number): void {
     if (delayMs > 0) this.move(item, 'delayed', delayMs);
     else this.move(item, 'waiting');
+    outputOnRestart(this, item);
   }
 
   /** Makes an item due. It starts after those that were due before, except within its group. */
@@ -382,6 +395,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     deleteJournal(this, item);
     deleteStepKeys(this, item);
     deleteStarter(this, item);
+    outputOnRemove(this, item);
     // Only an item that failed by waiting for newer code still has a successor.
     const isAwaited = item.state === 'failed' && this.view.has('waiting-for-newer-code');
     const next = isAwaited ? takeSuccessor(this.view, this.name, item) : undefined;

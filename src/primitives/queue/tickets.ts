@@ -132,12 +132,17 @@ export function dropUnclaimed(view: NativeView, queue: ByteString, id: ByteStrin
   view.records.delete(key);
 }
 
+/** What {@link keepUnclaimed} kept under this id. */
+export function unclaimedOutcome({ records }: NativeView, queue: ByteString, id: ByteString) {
+  return records.get<Ticket>(unclaimedKey(queue, id))?.outcome;
+}
+
 /**
  * Returns a ticket for the outcome that {@link keepUnclaimed} kept under this id, or 0 if there is
  * none.
  */
 export function claimOutcome(view: NativeView, queue: ByteString, id: ByteString): number {
-  const outcome = view.records.get<Ticket>(unclaimedKey(queue, id))?.outcome;
+  const outcome = unclaimedOutcome(view, queue, id);
   if (outcome === undefined) return 0;
   const holder: SavedOutcome & Holder = { ...outcome };
   const ticket = issueTicket(view, queue, holder);

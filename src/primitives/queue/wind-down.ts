@@ -1,6 +1,7 @@
 /** How the worker of a cancelled item reports that its code has stopped. See `stopping.ts`. */
 
 import type { ByteString } from '../byte-string.ts';
+import { outputOnResult } from '../output/item-events.ts';
 import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
@@ -230,7 +231,10 @@ function recordLate(layout: RecordLayout, claim: ClaimRef, late: readonly Step[]
     const by = item.by && storedInstance(item.by);
     Object.assign(step, { by, failure: ended.failure, retryAtMs: undefined, token: undefined });
     // A parent's retry can resume this item. It must then repeat only the steps that were aborted.
-    if (ended.failure === undefined) endStep(journal, step, view.nowMs, ended.result);
+    if (ended.failure === undefined) {
+      endStep(journal, step, view.nowMs, ended.result);
+      outputOnResult(layout, item, step);
+    }
     pageOut(layout, item, journal);
   }
 }

@@ -31,6 +31,7 @@ import {
   claimRefShape,
   claimShape,
   failAttempt,
+  featureOfClaim,
   featureOfPolicy,
   forgive,
   type Grant,
@@ -46,6 +47,7 @@ import {
   rerunLimit,
   timeoutDetails,
   timeoutMessage,
+  writingClaimShape,
 } from './lifecycle.ts';
 import { noteLostClaim } from './lost-claims.ts';
 import { isTooNew, noteVersion, setAside } from './newer-code.ts';
@@ -204,7 +206,7 @@ function nextFor(
 
 const completionShape = is.object({
   queue: is.name,
-  claim: claimRefShape,
+  claim: writingClaimShape,
   result: is.optional(is.text),
   changes: is.optional(changesShape),
 });
@@ -214,7 +216,7 @@ export const completeItem = rule({
   name: 'complete',
   since: 'always',
   args: completionShape,
-  needs: ({ changes }) => featureOfChanges(changes),
+  needs: ({ claim, changes }) => featureOfClaim(claim) ?? featureOfChanges(changes),
   isEssential: () => true,
   run: (view, args, blobs): boolean => completeClaim(view, args, blobs),
 });

@@ -22,6 +22,7 @@ export const timerKinds = {
   topic: 't',
   ticket: 'w',
   notices: 'n',
+  output: 'O',
 } as const;
 export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
 

@@ -1,5 +1,7 @@
 /** The store operations behind `run.race()`, `run.map()` and `run.patched()`. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { outputOnRace } from '../output/item-events.ts';
 import { claimRefShape } from '../queue/lifecycle.ts';
 import { noteCall } from '../queue/newer-code.ts';
 import { openNativeQueue } from '../queue/open-queue.ts';
@@ -93,6 +95,7 @@ export const decideRace = rule({
       journal.markers = (journal.markers ?? 0) + 1;
     }
     const orphans = stopLosers(layout, item, journal, groupPath(ref), losers);
+    outputOnRace(layout, item, race);
     if (ends) endStep(journal, race, view.nowMs, undefined);
     pageOut(layout, item, journal);
     const result = copyOf(race);

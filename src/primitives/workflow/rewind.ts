@@ -1,7 +1,9 @@
 /** How `retry()` resets the steps of a failed item. */
+
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
+import { outputOnRewind } from '../output/item-events.ts';
 import { type Item, setFailure } from '../queue/lifecycle.ts';
 import type { RecordItem } from '../queue/queue-state.ts';
 import { cancelChildren } from './child-links.ts';
@@ -83,6 +85,7 @@ function removeSteps(items: Items, item: RecordItem, journal: Journal, plan: Rew
   const returned = keptEventWaits(steps, cuts, cutSteps);
   const freed = steps.reduce(addSize, 0) - [...left, ...returned].reduce(addSize, 0);
   rewriteSteps(items, item, left, freed);
+  outputOnRewind(items, item, removed);
   journal.events.unshift(...Array.from(returned, eventOf));
   const consumed = cutSteps.filter((step) => !returned.has(step));
   forgetEvents(journal, consumed);

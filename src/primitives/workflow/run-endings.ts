@@ -4,7 +4,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { applyChanges, changesShape } from '../changes.ts';
 import { checkLength, resultLengthMax } from '../queue/item-texts.ts';
 import { traitFields, traitsOf } from '../queue/item-traits.ts';
-import { claimRefShape } from '../queue/lifecycle.ts';
+import { claimRefShape, featureOfClaim, writingClaimShape } from '../queue/lifecycle.ts';
 import { noteCall } from '../queue/newer-code.ts';
 import { openNativeQueue } from '../queue/open-queue.ts';
 import { featureOfTraits } from '../queue/push.ts';
@@ -51,8 +51,8 @@ export interface Unconsumed {
 export const completeRun = rule({
   name: 'run-complete',
   since,
-  args: is.object({ ...endingFields, result: is.optional(is.text) }),
-  needs: ({ changes }) => featureOfTraits(changes?.pushes),
+  args: is.object({ ...endingFields, claim: writingClaimShape, result: is.optional(is.text) }),
+  needs: ({ claim, changes }) => featureOfClaim(claim) ?? featureOfTraits(changes?.pushes),
   isEssential: () => true,
   run(view, args, blobs): boolean | Unconsumed {
     const { queue, claim, result, changes } = args;

@@ -2,10 +2,17 @@
  * The store operations for durable steps. A handler that runs again reads the item's journal
  * instead of repeating work.
  */
+
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';
+import { outputOnResult } from '../output/item-events.ts';
 import { storedInstance } from '../queue/item-texts.ts';
-import { claimRefShape, refundAttempt } from '../queue/lifecycle.ts';
+import {
+  claimRefShape,
+  featureOfClaim,
+  refundAttempt,
+  writingClaimShape,
+} from '../queue/lifecycle.ts';
 import { noteCall } from '../queue/newer-code.ts';
 import { openNativeQueue } from '../queue/open-queue.ts';
 import { featureOfTraits } from '../queue/push.ts';
@@ -71,7 +78,7 @@ export const rivalsMax = 64;
 
 const recordShape = is.object({
   queue: is.name,
-  claim: claimRefShape,
+  claim: writingClaimShape,
   step: stepRefShape,
   /** How long a step took, or how long a sleep or wait lasts. */
   durationMs: is.optional(is.duration),
@@ -93,7 +100,8 @@ export const recordStep = rule({
   name: 'step',
   since: 'always',
   args: recordShape,
-  needs({ step, caught, supersedes, changes, rivals, exact }) {
+  needs({ claim, step, caught, supersedes, changes, rivals, exact }) {
+    if (claim.appends !== undefined) return 'output';
     if (exact !== undefined) return 'exact-results';
     const ofTraits = featureOfTraits(changes?.pushes);
     if (ofTraits !== undefined) return ofTraits;
@@ -187,6 +195,7 @@ function record(
     else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
     if (exact !== undefined) step.exact = exact;
     endStep(journal, step, nowMs, result);
+    outputOnResult(layout, item, step);
     clearSuspicion(layout, item);
     pageOut(layout, item, journal);
     return { step, isRepeat: false };
@@ -225,7 +234,7 @@ export const suspendItem = rule({
   since: 'always',
   args: is.object({
     queue: is.name,
-    claim: claimRefShape,
+    claim: writingClaimShape,
     pending: is.list(plainRefShape),
     /** Replaces `pending`, whose length would make every suspension of a wide run expensive. */
     until: is.optional(
@@ -238,7 +247,8 @@ export const suspendItem = rule({
       }),
     ),
   }),
-  needs: ({ until }) => until && (until.batch === undefined ? 'branches' : 'wake-batches'),
+  needs: ({ claim, until }) =>
+    featureOfClaim(claim) ?? (until && (until.batch === undefined ? 'branches' : 'wake-batches')),
   isEssential: () => true,
   run(view, { queue, claim, pending, until }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);

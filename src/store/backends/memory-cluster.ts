@@ -30,7 +30,7 @@ export class MemoryCluster {
   readonly service: StoreService;
   /** Tests remove features to run at a lower level. */
   features: Features = allFeatures;
-  /** Only bounds the ids that queues keep. */
+  /** Only bounds the ids and outputs that queues keep. */
   quotaBytes = quotaBytesDefault;
   readonly #leases = new Map<bigint, Cancel>();
   #lastLease = 0n;

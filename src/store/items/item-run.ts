@@ -5,8 +5,19 @@ import type { Run } from '../locks/once.ts';
 
 export type { Jsonified, StepResult } from '../keys/jsonified.ts';
 
+/** Where a handler or a step streams its output. */
+export interface Output<Given = unknown> {
+  /**
+   * Adds a chunk. It resolves once the chunk is buffered, and waits only if the buffer is full. If the store
+   * refuses the chunk later, the attempt fails, and further calls reject.
+   * @throws QuorateError `output-too-large`, `no-space`, `native-store-required`, `aborted` once the attempt
+   *   has ended, or the reason of its signal
+   */
+  write(value: Given): Promise<void>;
+}
+
 /** What the callback of a durable step receives. */
-export interface StepRun {
+export interface StepRun<GivenChunk = unknown> {
   /** The same on every attempt of this step. Use it as an idempotency key. */
   readonly id: string;
   /** 1 for the step's first attempt. On a plain queue, it is the item's attempt. */
@@ -18,12 +29,14 @@ export interface StepRun {
   readonly signal: AbortSignal;
   /** Committed together with the step's result. */
   readonly writes: Writes<string>;
+  /** Streams to the readers of the item's output. The chunks are voided if this attempt is given up. */
+  readonly output: Output<GivenChunk>;
   /** Drops this attempt's outcome and `writes`, and runs the step again after `delayMs`. It uses no attempt. */
   postpone(delayMs: number): void;
 }
 
 /** What a queue handler receives besides the payload. */
-export interface ItemRun extends Run {
+export interface ItemRun<GivenChunk = unknown> extends Run {
   /** The id that `push()` returned. It is the same on every attempt. */
   readonly id: string;
   /** The `name` that the item was pushed with. */
@@ -34,6 +47,8 @@ export interface ItemRun extends Run {
   readonly attemptsMax: number;
   /** When the item was pushed, derived from cluster time and this process's clock. Undefined on plain etcd. */
   readonly pushedAt: Date | undefined;
+  /** Streams to the readers of the item's output. Each start of the handler voids what it wrote before. */
+  readonly output: Output<GivenChunk>;
   /**
    * Publishes progress, as JSON of up to 16 KiB, and restarts the visibility timeout. It need not be
    * awaited: a failure is also logged.
@@ -50,7 +65,7 @@ export interface ItemRun extends Run {
    */
   step<Result>(
     name: string,
-    work: (step: StepRun) => Result | Promise<Result>,
+    work: (step: StepRun<GivenChunk>) => Result | Promise<Result>,
   ): Promise<StepResult<Result>>;
   /** Suspends the run. The handler later starts from the top, and recorded steps return at once. */
   sleep(name: string, durationMs: number): Promise<void>;

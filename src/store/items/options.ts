@@ -9,6 +9,7 @@ import {
 } from '../../base/check-number.ts';
 import { type NamesOf, readOptions, readValue, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
+import { defaultOutputRetention } from '../../primitives/output/shelves.ts';
 import {
   itemNameLengthMax,
   type RetryDefaults,
@@ -21,6 +22,7 @@ import { defaultRetention, type QueueSettings } from '../../primitives/queue/que
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { PushIds } from '../keys/derived-ids.ts';
+import { type Format, type FormatLike, formatOf, json } from '../keys/formats.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
@@ -29,7 +31,7 @@ import { type Retention, retentionNames, retentionOf } from '../runtime/retentio
  * Options of a queue. Retry options apply to the workers of this object, and to its pushes. The limits and retentions are
  * stored with the queue on its first `push()` or `work()`, and stay until they are set again.
  */
-export interface QueueOptions {
+export interface QueueOptions<Chunk = unknown, GivenChunk = unknown> {
   /** How long an attempt may run without progress before it fails. May be Infinity. Default one hour. */
   readonly visibilityMs?: number;
   /** How often an item is started before it is dead-lettered. Default 5. */
@@ -69,6 +71,10 @@ export interface QueueOptions {
   readonly keepCompleted?: Retention;
   /** Retention of failed items. Default: until they are retried or discarded. */
   readonly keepFailed?: Retention;
+  /** The format of the chunks that handlers write to `output`. Default `json()`. */
+  readonly output?: FormatLike<Chunk, GivenChunk>;
+  /** Retention of the outputs of finished items. Default 24 hours, within an eighth of the quota for all queues. */
+  readonly keepOutput?: Retention;
   /** Has no effect: every queue has `schedules`. Default true. @hidden */
   readonly schedules?: true;
 }
@@ -114,6 +120,8 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   rateLimit: readRate,
   keepCompleted: retentionNames,
   keepFailed: retentionNames,
+  output: true,
+  keepOutput: retentionNames,
   schedules: [true],
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
@@ -145,6 +153,7 @@ export interface QueueConfig {
   readonly jitter: number;
   readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
+  readonly outputFormat: Format<unknown>;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
 }
@@ -177,6 +186,9 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     keepFailed: ifGiven('keepFailed', options.keepFailed, (name, keep) =>
       retentionOf(name, keep, unlimited),
     ),
+    keepOutput: ifGiven('keepOutput', options.keepOutput, (name, keep) =>
+      retentionOf(name, keep, defaultOutputRetention),
+    ),
     versionTimeoutMs: ifGiven('versionTimeoutMs', options.versionTimeoutMs, (name, ms) =>
       Math.max(1, wireDuration(durationOf(name, ms))),
     ),
@@ -203,6 +215,7 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     jitter,
     pushIds: options.pushIds,
     abandonAfterMs: ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
+    outputFormat: formatOf(options.output ?? json<unknown>()),
     settings: stored.length === 0 ? undefined : Object.fromEntries(stored),
   };
 }

@@ -2,7 +2,7 @@
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { countOfWire } from '../../base/check-number.ts';
-import type { QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
@@ -10,6 +10,7 @@ import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { checkedJsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
+import { OutputWriter } from '../output/output-writer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Work } from '../runtime/work.ts';
 import { mistakeError } from '../workflows/mistakes.ts';
@@ -25,12 +26,12 @@ const slowToStopMs = 4_000;
 /** Stored in place of a result that is too large or not JSON. */
 export const resultNotKept = '';
 
-export class Handling<
-  Host extends StepHost & Pick<ItemRun, 'progress'> & { readonly undecided: boolean },
-> {
+export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   host: Host;
   readonly signal = new LazySignal();
   readonly writes: WriteBuffer;
+  /** That of `run.output`, which stays empty in a workflow. */
+  writer: OutputWriter;
   readonly work: Work;
   /** Created by the first durable call, or for an item that has steps. */
   steps: StepRunner | undefined;
@@ -42,6 +43,7 @@ export class Handling<
 
   constructor(host: Host) {
     this.host = host;
+    this.writer = new OutputWriter(host);
     this.work = jobWork(host, () => this.host.undecided);
     this.writes = new WriteBuffer(host.context.core, 2);
     this.writes.origin = shortLived(() =>
@@ -92,9 +94,25 @@ export class Handling<
         if (step === undefined) this.postponeMs = postponeMs;
       },
     };
+    if (context.workflow === undefined)
+      Object.assign(run, { output: { write: (value: unknown) => this.#write(value) } });
     addCalls(run, context, () => this.runner());
     this.#run = run;
     return withSignal(run, this.signal) as ItemRun;
+  }
+
+  #write(value: unknown): Promise<void> {
+    const { steps } = this;
+    if (steps?.callbacks.isInside(steps.context.step)) {
+      const text =
+        "run.output was used inside a step, so a replay would lose these chunks: use the step's own output";
+      const error = new QuorateError('invalid-config', text);
+      steps.reject(error);
+      throw error;
+    }
+    steps?.state.continued();
+    steps?.callbacks.wentOn(steps.root);
+    return this.writer.write(value);
   }
 
   /** Call it when the handler has returned. Returns the error to fail with, if it has left work behind. */
@@ -113,6 +131,7 @@ export class Handling<
 
   moveTo(host: Host): void {
     this.host = host;
+    this.writer = new OutputWriter(host);
     Object.assign(this.#run!, { attempt: host.attempt, fencingToken: host.claim.token });
   }
 }

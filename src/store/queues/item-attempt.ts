@@ -11,13 +11,14 @@ import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue
 import type { Ending } from '../../primitives/queue/wind-down.ts';
 import { releaseItem, reportProgress } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
-import { resumeItem, suspendItem } from '../../primitives/workflow/steps.ts';
+import { resumeItem } from '../../primitives/workflow/steps.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import { type ItemRun, isPermanent } from '../items/item-run.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
+import type { ClaimOutput } from '../output/output-writer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { noteStopSeen, wasCutShort } from '../runtime/interruptions.ts';
 import { latestLockScope } from '../runtime/lock-scopes.ts';
@@ -28,7 +29,7 @@ import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { MissingPatch } from '../workflows/patch-check.ts';
-import { complete, continueAsNew } from '../workflows/run-reports.ts';
+import { complete, continueAsNew, suspend } from '../workflows/run-reports.ts';
 import type { Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
@@ -79,6 +80,7 @@ export class ItemAttempt implements TimedAttempt {
   readonly scopesBefore = latestLockScope();
   aborted = false;
   payload: Uint8Array | undefined;
+  output: ClaimOutput | undefined;
   /** The queue's total of cancelled items at this claim's last check. A change prompts another. */
   cancellations = 0;
   /** From then on, the last attempt of an item that has crashed no longer waits for this one. */
@@ -171,6 +173,7 @@ export class ItemAttempt implements TimedAttempt {
     } catch (error) {
       outcome = { error };
     }
+    handling.writer.close(true);
     handling.work.settled();
     // If the run stayed in memory while it was suspended, a later attempt has taken it over.
     return handling.host.#settle(outcome);
@@ -238,6 +241,7 @@ export class ItemAttempt implements TimedAttempt {
     const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
     if (this.#handling.host === this) this.#handling.signal.abort(() => reason, onSeen);
     this.steps?.state.abort(isStop);
+    for (const writer of this.output?.unrecorded.values() ?? []) writer.interrupt();
     if (this.#ending !== undefined || this.#stopped !== undefined) return;
     this.#stopped = new CancelController();
     void isStuck(this.context, this.#owner.abandonAfterMs, this.logFields, this.#stopped).then(
@@ -321,18 +325,14 @@ export class ItemAttempt implements TimedAttempt {
   }
 
   suspend(wanted: Suspension): void {
-    const { core, queue } = this.context;
     const steps = this.steps!;
     this.#endHandler('stopped');
     const isCrowded =
       steps.state.keptEpoch !== undefined &&
       this.#owner.keptRuns.add(this.id, steps, this.#handling);
     const suspension = isCrowded ? batched(steps, wanted) : wanted;
-    void this.#decide(() =>
-      core.client.persist(this.#task('suspend a queue item'), () =>
-        core.executor.run(suspendItem, { queue, claim: this.claim, ...suspension }),
-      ),
-    );
+    const { writer } = this.#handling;
+    void this.#decide(() => suspend(this, writer, suspension, (error) => this.#fail(error)));
   }
 
   interrupted(delayMs: number): void {
@@ -401,11 +401,13 @@ export class ItemAttempt implements TimedAttempt {
   ): Promise<boolean> {
     const { writes } = returned;
     const { core, queue } = this.context;
-    const args = { queue, claim: this.claim, result, changes: writes?.changes };
+    const { writer } = this.#handling;
     let attempts = 0;
     const isFinal = (error: unknown): boolean =>
       isEndRejected(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
     try {
+      const claim = writer.needsFlush ? await writer.finish() : this.claim;
+      const args = { queue, claim, result, changes: writes?.changes };
       const isCompleted = await core.client.supervise(
         { action: 'complete a queue item', fields: this.logFields, isFinal },
         () => {
@@ -458,6 +460,7 @@ export class ItemAttempt implements TimedAttempt {
         { ...this.logFields, err },
         'a lost session interrupted a queue item',
       );
+    if (this.output !== undefined) await this.output.flush();
     await reportFailure(this, failed);
     const isFinal = isFinalFailure(this, failed);
     this.#owner.listeners.onAttemptFailed?.({ ...this.#handling.info, isFinal }, err);

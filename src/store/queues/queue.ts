@@ -50,6 +50,8 @@ import {
   type PreparedPush,
   WriteBuffer,
 } from '../keys/write-buffer.ts';
+import { followOutput, outputSoFar } from '../output/output-reader.ts';
+import type { OutputOptions, OutputReader, OutputSoFar } from '../output/types.ts';
 import type { Core } from '../runtime/core.ts';
 import {
   type CallOptions,
@@ -87,7 +89,7 @@ import { Worker } from './worker.ts';
 import { workerSignals } from './worker-signals.ts';
 
 /** A job queue that any instance can push to and work on. */
-export class Queue<Value, Given = Value> {
+export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> {
   /** The name given to `store.queue()`. */
   readonly name: string;
   readonly #context: QueueContext<Value>;
@@ -182,7 +184,7 @@ export class Queue<Value, Given = Value> {
    * @throws QuorateError `invalid-config`, or `native-store-required` for options that the backend lacks
    */
   async work(
-    work: (value: Value, run: ItemRun) => unknown,
+    work: (value: Value, run: ItemRun<GivenChunk>) => unknown,
     options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
@@ -273,6 +275,20 @@ export class Queue<Value, Given = Value> {
     });
   }
 
+  /**
+   * Follows what the item's handler or steps write, through outages, up to its `end`.
+   * @throws QuorateError `item-not-found` for an unknown id or an expired output, `invalid-input` for a chunk
+   *   that does not match the format, `native-store-required`
+   */
+  output(id: string, options: OutputOptions = {}): OutputReader<Chunk> {
+    return followOutput(this.#context, idText(id), options) as OutputReader<Chunk>;
+  }
+
+  /** The item's output up to now. `timeoutMs` applies to each request. It throws like {@link Queue.output}. */
+  outputSoFar(id: string, options: CallOptions = {}): Promise<OutputSoFar<Chunk>> {
+    return outputSoFar(this.#context, idText(id), options) as Promise<OutputSoFar<Chunk>>;
+  }
+
   /** The items that are in a state at the start, each once, in the order in which they entered it. Pages are read as they are needed. */
   list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ListedItem<Value>, void> {
     return listOf(this.#context, state, options);
@@ -307,7 +323,7 @@ export class Queue<Value, Given = Value> {
     return this.#manage(retryItem, id, rest, from === undefined ? {} : { from, keys });
   }
 
-  /** Deletes a completed, failed or cancelled item, which frees its id. @returns whether there was one */
+  /** Deletes a completed, failed or cancelled item and its output, which frees its id. @returns whether there was one */
   discard(id: string, options: WriteOptions = {}): Promise<boolean> {
     return this.#manage(discardItem, id, options);
   }

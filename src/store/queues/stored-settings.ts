@@ -117,6 +117,7 @@ export class StoredSettings {
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
     if (settings === undefined) return;
     const { cluster } = core.executor;
+    if (settings.keepOutput) await cluster.require('output', optionOf(name, 'keepOutput'), limits);
     if (settings.limitsIds) await core.client.retry(limits, (attempt) => cluster.check(attempt));
     // Below that level, every limit frees ids anyway.
     const limitsIds = (settings.limitsIds && cluster.has('kept-ids')) || undefined;

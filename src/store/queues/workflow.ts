@@ -18,7 +18,8 @@ import type { SendOrStartOptions } from './send-or-start.ts';
 import type { QueueWorkOptions } from './work-options.ts';
 
 /** Options of a workflow. Its `attempts`, `retryMs` and `timeoutMs` are the defaults of each step. */
-export interface WorkflowOptions extends QueueOptions {
+export interface WorkflowOptions<Chunk = unknown, GivenChunk = unknown>
+  extends QueueOptions<Chunk, GivenChunk> {
   /** How long one attempt of a step may take. Default: `visibilityMs`, restarted by `run.progress()`. */
   readonly timeoutMs?: number;
   /** A mismatch always fails the run. Default `'fail'`. @hidden */
@@ -41,15 +42,17 @@ type EventOf<Events, Name extends keyof Events> = unknown extends Events[Name]
   : Events[Name];
 
 /** What a workflow's handler receives besides the payload. */
-export interface WorkflowRun<Events = AnyEvents, Given = unknown>
+export interface WorkflowRun<Events = AnyEvents, Given = unknown, GivenChunk = unknown>
   extends Omit<ItemRun, 'step' | 'waitFor'> {
+  /** Absent, because a replay would repeat its chunks. Use a step's `output`. */
+  readonly output: never;
   /**
    * Runs `work` unless this step is already recorded, and returns its recorded result. If `work`
    * throws, it is retried. Its final failure is recorded, and thrown on this and every later run.
    */
   step<Result>(
     name: string,
-    work: (step: StepRun) => Result | Promise<Result>,
+    work: (step: StepRun<GivenChunk>) => Result | Promise<Result>,
     options?: StepOptions,
   ): Promise<StepResult<Result>>;
   /** Suspends the run until a date, which may be given as an ISO string or in milliseconds. */
@@ -98,10 +101,14 @@ export interface WorkflowRun<Events = AnyEvents, Given = unknown>
 }
 
 /** A durable workflow. It has the methods and the storage of a queue. */
-export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value> extends Queue<
+export class Workflow<
   Value,
-  Given
-> {
+  Result = unknown,
+  Events = AnyEvents,
+  Given = Value,
+  Chunk = unknown,
+  GivenChunk = unknown,
+> extends Queue<Value, Given, Chunk, GivenChunk> {
   /** Only a type, from which `run.invoke()` infers its result. @hidden */
   declare readonly resultType?: [Result];
 
@@ -129,12 +136,12 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
    * @throws QuorateError `invalid-config`, `native-store-required`
    */
   override work(
-    work: (value: Value, run: WorkflowRun<Events, Given>) => Result | Promise<Result>,
+    work: (value: Value, run: WorkflowRun<Events, Given, GivenChunk>) => Result | Promise<Result>,
     options?: QueueWorkOptions<Value>,
   ): Promise<void>;
   /** A handler that was written for a queue. @hidden */
   override work(
-    work: (value: Value, run: ItemRun) => Result | Promise<Result>,
+    work: (value: Value, run: ItemRun<GivenChunk>) => Result | Promise<Result>,
     options?: QueueWorkOptions<Value>,
   ): Promise<void>;
   override work(work: (value: Value, run: never) => unknown, options?: QueueWorkOptions<Value>) {

@@ -1,23 +1,16 @@
 /** A subscriber's position in a topic, and the long polls that advance it. */
 
-import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { followTopic, lastOffset, type TopicPage } from '../../primitives/topic.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { perStore } from '../runtime/per-store.ts';
+import { SharedPolls } from '../runtime/shared-polls.ts';
 
 type Page = Reply<TopicPage | null>;
 
-interface Poll {
-  readonly seenMs: number | undefined;
-  readonly page: Promise<Page>;
-  /** Fires when the last subscriber that shares this long poll has stopped. */
-  readonly unused: CancelController;
-  readers: number;
-}
-
-const pollsOf = perStore(() => new Map<string, Poll>());
+const pollsOf = perStore(() => new SharedPolls<Page, number>());
 /** Keeps a subscriber from spinning on a deposed leader. */
 const staleRetryMs = 100;
 
@@ -98,28 +91,10 @@ export class TopicReader {
     let key = `${this.#topic}/${this.offset}/${this.#mark}`;
     // Without a message fingerprint (`mark`), do not share a poll with a later `seenMs`: it would
     // miss that the topic was removed since this reader last saw it.
-    if (this.#mark === undefined && (running.get(key)?.seenMs ?? -1) > (seenMs ?? -1))
+    if (this.#mark === undefined && (running.noteOf(key) ?? -1) > (seenMs ?? -1))
       key += `/${seenMs}`;
-    const unused = running.get(key)?.unused ?? new CancelController();
-    const forget = (): void => {
-      if (running.get(key) === poll) running.delete(key);
-    };
-    const poll: Poll = running.get(key) ?? {
-      seenMs,
-      page: this.#core.executor.poll(followTopic, this.#args(), unused).finally(forget),
-      unused,
-      readers: 0,
-    };
-    running.set(key, poll);
-    poll.readers++;
-    return new Promise((resolve, reject) => {
-      const leave = (): void => {
-        resolve(undefined);
-        if (--poll.readers > 0) return;
-        forget();
-        unused.fire(undefined);
-      };
-      void poll.page.then(resolve, reject).finally(whenFired([this.#stop], leave));
-    });
+    const poll = (unused: CancelSignal) =>
+      this.#core.executor.poll(followTopic, this.#args(), unused);
+    return running.join(key, this.#stop, poll, seenMs);
   }
 }

@@ -1,5 +1,6 @@
 /** What a run with steps tells the store when its attempt ends. */
 
+import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { completeItem } from '../../primitives/queue/work.ts';
 import { failedBranchesSizeMax, markReruns } from '../../primitives/workflow/branch-rules.ts';
 import type { Deadline } from '../../primitives/workflow/deadlines.ts';
@@ -12,9 +13,11 @@ import {
   type Step,
   type StepRef,
 } from '../../primitives/workflow/step-record.ts';
+import { suspendItem } from '../../primitives/workflow/steps.ts';
 import { derivedId } from '../keys/derived-ids.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
+import type { OutputWriter } from '../output/output-writer.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { deletingCopies, hasCopy } from './event-copies.ts';
 import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
@@ -24,7 +27,7 @@ import {
   sortUnreachedWaits,
   type UnreachedWaits,
 } from './skipped-events.ts';
-import { originOf, type StepHost } from './step-host.ts';
+import { originOf, type StepHost, type Suspension } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
 type Completion = Parameters<typeof completeRun.run>[1];
@@ -53,6 +56,20 @@ export async function complete(
     `run "${host.id}" of "${name}" completed with ${value.count} unconsumed event(s), named "${value.names.join('", "')}": ${advice}`,
   );
   return true;
+}
+
+/** Suspends the item once the store has its output. @param fail gets the error that refused the handler's chunks */
+export function suspend(
+  { context: { core, queue }, claim, logFields }: StepHost,
+  writer: OutputWriter,
+  suspension: Suspension,
+  fail: (error: unknown) => Promise<void>,
+): Promise<unknown> {
+  const send = (claim: ClaimRef) =>
+    core.client.persist({ action: 'suspend a queue item', fields: logFields }, () =>
+      core.executor.run(suspendItem, { queue, claim, ...suspension }),
+    );
+  return writer.needsFlush ? writer.finish().then(send, fail) : send(claim);
 }
 
 export async function continueAsNew(

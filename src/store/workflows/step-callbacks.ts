@@ -8,10 +8,11 @@ import { keyOf, type StepRef } from '../../primitives/workflow/step-record.ts';
 import { escaped } from '../backends/key-layout.ts';
 import type { StepRun } from '../items/item-run.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
+import type { OutputWriter } from '../output/output-writer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { noteStopSeen } from '../runtime/interruptions.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
-import type { Call } from './branch.ts';
+import type { Branch, Call } from './branch.ts';
 import type { CallContext } from './call-context.ts';
 import { mistakeError } from './mistakes.ts';
 import { warnAbout } from './misuse.ts';
@@ -27,6 +28,7 @@ export interface Attempt {
   readonly call: Call;
   readonly number: number;
   readonly buffer: WriteBuffer;
+  readonly writer: OutputWriter;
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
   /** Set by `postpone()`. */
@@ -105,6 +107,7 @@ export class StepCallbacks {
     const running = this.#running.get(call);
     if (running === undefined) return;
     running.attempt.wasAborted = true;
+    running.attempt.writer.giveUp();
     running.signal.abort(() => new QuorateError('aborted', text));
   }
 
@@ -155,6 +158,14 @@ export class StepCallbacks {
     this.#yielded = this.#started;
   };
 
+  /** A branch has gone on, so it has caught the failures that it got, and their output is void. */
+  wentOn(branch: Branch): void {
+    this.#link.host.output?.giveUp((caller) => {
+      const call = caller as Call;
+      return call.returnedAt !== undefined && call.branch.isWithin(branch);
+    });
+  }
+
   progressed(): void {
     for (const { renew } of this.#running.values()) renew?.();
   }
@@ -163,7 +174,7 @@ export class StepCallbacks {
   run(attempt: Attempt, work: StepWork): Promise<unknown> {
     const { host } = this.#link;
     const { clock, client } = host.context.core;
-    const { call, policy, buffer } = attempt;
+    const { call, policy, buffer, writer } = attempt;
     const signal = new LazySignal();
     this.#signals.push(signal);
     return new Promise((resolve, reject) => {
@@ -172,6 +183,7 @@ export class StepCallbacks {
       const settle = (settler: (outcome: unknown) => void, outcome: unknown): void => {
         cancelTimeout?.();
         endIo?.();
+        writer.close(attempt.cutOff === undefined);
         if (attempt.cutOff === undefined)
           buffer.onWrite = shortLived(() =>
             this.#events.onMistake(
@@ -230,6 +242,7 @@ export class StepCallbacks {
           postpone,
           attempt: attempt.number,
           writes: buffer.root(),
+          output: { write: (value: unknown) => writer.write(value) },
         };
         const context = { work: host.work, call: { branch: call.branch, step: attempt } };
         const outcome = handlerContext.extend(context, () => work(withSignal(given, signal)));

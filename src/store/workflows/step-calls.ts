@@ -19,6 +19,7 @@ import { isPermanent } from '../items/item-run.ts';
 import { DerivedIds, type Origin } from '../keys/derived-ids.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
+import { OutputWriter } from '../output/output-writer.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
@@ -200,13 +201,15 @@ export class StepCalls {
   }
 
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
-    const buffer = new WriteBuffer(this.#link.host.context.core);
+    const { host } = this.#link;
+    host.output?.giveUp((earlier) => earlier === call);
+    const buffer = new WriteBuffer(host.context.core);
     buffer.origin = shortLived(() => this.#originOf(call));
-    return { call, number, policy, buffer };
+    return { call, number, policy, buffer, writer: new OutputWriter(host, call) };
   }
 
   async #fail(
-    { call, number: attempt, cutOff, wasAborted }: Attempt,
+    { call, number: attempt, cutOff, wasAborted, writer }: Attempt,
     policy: StepPolicy,
     err: unknown,
     startedMs: number,
@@ -217,6 +220,8 @@ export class StepCalls {
     // The race ends a loser's step, so that a retry of the race runs it again.
     const isFinal =
       hasCode(err, 'step-limit') || (!hasLost && (attempt >= policy.attempts || isPermanent(err)));
+    // Recording the failure needs the space that its chunks take.
+    if (!isFinal || hasCode(err, 'no-space')) writer.giveUp();
     if (!hasLost || cutOff !== undefined) {
       const fields = { err, ...logFields, step: call.ref.name, attempt };
       core.logger.warn(
@@ -245,7 +250,7 @@ export class StepCalls {
     const { host } = this.#link;
     const { context, id } = host;
     const { core, name } = context;
-    const { call, buffer } = attempt;
+    const { call, buffer, writer } = attempt;
     // A generation is part of the step's key.
     const backingUp =
       host.details.generation === undefined ? undefined : this.#commands.whenBackedUp();
@@ -257,6 +262,7 @@ export class StepCalls {
       value = await this.#callbacks.run(attempt, work);
       if (host.aborted && attempt.postponeMs === undefined && wasCutShort(attempt, host.work))
         throw host.abortReason;
+      if (attempt.postponeMs === undefined && writer.needsFlush) await writer.flush();
     } catch (err) {
       if (attempt.cutOff === 'dismissed') return void this.dismissed.add(call);
       if (host.aborted) {
@@ -269,6 +275,7 @@ export class StepCalls {
         throw err;
     }
     if (attempt.postponeMs !== undefined) {
+      writer.giveUp();
       // It may only have caught the abort of a request that took effect.
       if (attempt.wasAborted)
         throw new QuorateError(
@@ -281,16 +288,19 @@ export class StepCalls {
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     const durationMs = elapsedMs();
     const isPlain =
-      (exact ?? writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
+      (exact ?? writes ?? call.caught ?? call.ref.branch ?? call.beside ?? host.output) ===
+      undefined;
     let step: Step | undefined;
     if (isPlain) step = await this.#recordResult(call.ref, durationMs, result);
     else {
-      const args = { durationMs, result, exact, changes: writes?.changes };
+      const { claim } = host.output ?? host;
+      const args = { claim, durationMs, result, exact, changes: writes?.changes };
       step = await this.#commands.about(call, 'record a step', recordStep, args, {
         blobs: writes?.blobs,
         pushes: hasPushes(writes?.changes),
       });
       if (step !== undefined && step.failure === undefined) {
+        writer.keep();
         if (exact !== undefined && step.exact === undefined)
           this.#reportInexact(call, 'the run has recorded too much');
         // Returns only what was recorded, so that a replay sees the same.

@@ -1,6 +1,7 @@
 /** Sends a run's requests to the store. They resolve to undefined if the claim has ended. */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
 import type { Rule } from '../../primitives/view.ts';
 import type { Step } from '../../primitives/workflow/journal.ts';
@@ -13,7 +14,7 @@ import type { HostLink } from './step-host.ts';
 /** Keeps the batches of a wide run short, and with them the blocks of the event loop. */
 const inFlightMax = 128;
 
-type OwnArgs<Args> = Omit<Args, 'queue' | 'claim' | 'step' | 'caught'>;
+type OwnArgs<Args> = Omit<Args, 'queue' | 'claim' | 'step' | 'caught'> & { claim?: ClaimRef };
 
 interface CommandOptions {
   readonly blobs?: readonly Uint8Array[] | undefined;

@@ -2,29 +2,24 @@
 
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { dueMsOf } from '../../primitives/queue/key-layout.ts';
-import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
+import type { GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/workflow/steps.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
-import type { QueueContext } from '../items/queue-context.ts';
 import type { Origin } from '../keys/derived-ids.ts';
+import type { OutputHost } from '../output/output-writer.ts';
 import type { Session } from '../runtime/session.ts';
 import type { Work } from '../runtime/work.ts';
 
 /** What a suspended run waits for. */
 export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' | 'until'>;
 
-export interface StepHost {
-  readonly context: QueueContext;
+export interface StepHost extends OutputHost {
   /** The queue's policy, with the item's own options. */
   readonly policy: RetryPolicy;
   readonly id: string;
-  readonly claim: ClaimRef;
   readonly session: Session;
   readonly work: Work;
   readonly attempt: number;
-  /** Whether the run's signal has fired, and why. Only the handler may read the signal itself. */
-  readonly aborted: boolean;
-  readonly abortReason: unknown;
   /** The number of the last lock scope opened before the handler started. Later ones are the handler's. */
   readonly scopesBefore: number;
   /** Whether the worker has used half of its `drainMs`. */
@@ -32,19 +27,14 @@ export interface StepHost {
   readonly details: GrantDetails;
   /** The item's encoded value, once its handler has started. */
   readonly payload: Uint8Array | undefined;
-  readonly logFields: Record<string, unknown>;
   /** Fails the attempt, although the handler has not settled. */
   fail(error: unknown): void;
   /** Ends the attempt, and starts the item again with this payload and no steps. */
   continueAsNew(body: Uint8Array): void;
-  /** Called when the store has restarted the item's visibility timeout. */
-  renewed(): void;
   /** The run is working, so the claim must not time out. */
   keepClaim(): void;
   /** Makes the claim outlast a step's own timeout. Await the promise, if any, before the step starts. */
   extendClaim(timeoutMs: number): Promise<void> | undefined;
-  /** Called when the worker learns that it no longer holds the item. */
-  lose(cancelled: boolean): void;
   /** The handler can do nothing more until the store wakes the item. */
   suspend(suspension: Suspension): void;
   /** The handler was interrupted, and the item should run again after the delay. */

@@ -203,6 +203,7 @@ export class StepRunner {
     if (this.#thrown.size > 0 && context.workflow === undefined && state.isRunning)
       warnAbout(context, 'caughtOnQueue');
     state.continued();
+    if (state.isRunning && kind !== 'patch') this.callbacks.wentOn(branch);
     const role = kind === 'step' ? kind : kind === 'sleep' || kind === 'wait' ? 'timer' : 'other';
 
     const caught = kind === 'patch' ? undefined : rules.noteCaught(branch, state.isRunning);

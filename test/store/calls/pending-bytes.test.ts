@@ -75,7 +75,7 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
       'step-ended',
       'children-stopped',
     ],
-    ...['topic-read', 'topic-follow'],
+    ...['topic-read', 'topic-follow', 'output-read'],
   ];
   const rejectable = [...rulesByName.values()].filter((rule) => rule.isEssential === undefined);
   expect(rejectable.map(({ name }) => name).sort()).toEqual(

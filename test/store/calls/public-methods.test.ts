@@ -105,6 +105,8 @@ const classes = {
       get: (queue) => queue.get('a'),
       list: (queue) => first(queue.list('waiting')),
       failed: (queue) => first(queue.failed()),
+      output: (queue) => first(queue.output('a')).catch(nothing),
+      outputSoFar: (queue) => queue.outputSoFar('a').catch(nothing),
     },
     exempt: ['prepare', 'prepareEvent', 'sendOrStartRun'],
   }),

@@ -114,6 +114,7 @@ export class EntryGenerator {
       ['steps', { ...held, after: this.below(3) }],
       ['journal', { queue, id, page: this.below(2) }],
       ['children-stopped', [{ queue, id }]],
+      ['output-read', { queue, id, mark: '0', position: this.below(2) }],
       ['step-ended', { ...held, after: this.below(3) }],
     ];
     return calls.map(([name, args]) => [
@@ -424,6 +425,7 @@ export class EntryGenerator {
             })),
             keepCompleted: this.#maybe(this.#retention),
             keepFailed: this.#maybe(this.#retention),
+            keepOutput: this.#newer(this.#retention),
             versionTimeoutMs: this.#newer(this.#duration),
             paused: this.#maybe(() => this.#chance(0.2)),
           },

@@ -29,6 +29,17 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
   const loser = () => ({ step: step(), effect: ['done', 'unknown', 'none'][below(5)] });
   const batch = () => ({ map: 'r/0', ended: below(5), delayMs: duration() });
   const late = () => ({ step: step(), durationMs: 1, [below(2) ? 'result' : 'failure']: text() });
+  const writer = () => ['handler', 'a/0', 'b/0', 'r/0/a/a/0', 'r/0/b/a/0'][below(5)];
+  const writing = () => {
+    const { queue, claim } = held();
+    return { queue, claim: { ...claim, appends: newer(() => below(3)) } };
+  };
+  // The lengths match the blob only sometimes, because its size is picked later.
+  const lengths = () => [[0], [1, 2], [3], [10, 30], [1_500]][below(5)];
+  const append = (): [unknown, number] => [
+    { ...writing(), voids: some(writer), runs: below(8) ? [[writer(), lengths()]] : [] },
+    1,
+  ];
   return [
     [
       'step',
@@ -116,7 +127,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
         },
       ],
     ],
-    ['run-complete', () => [{ ...ending(), result: text() }, 5]],
+    ['run-complete', () => [{ ...ending(), ...writing(), result: text() }, 5]],
     ['run-continue', () => [{ ...ending(), incarnation: maybe(() => 'i') }, 6]],
     ['run-defer', () => [{ ...held(), error: text(), jitter: below(3) - 1 }]],
     [
@@ -128,6 +139,8 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
         },
       ],
     ],
+    ['output-append', append],
+    ['output-append', append],
     ['claim-lost', () => [held()]],
     [
       'stopping',

@@ -2,8 +2,10 @@
  * Detects missing notifications. A waiting call is checked again only when its channel is notified,
  * so it would otherwise hang forever.
  */
+
 import { expect } from 'vitest';
 import type { KvMachine } from '../../../../src/kv/machine.ts';
+import { readOutput } from '../../../../src/primitives/output/rules.ts';
 import { whenLaneReady } from '../../../../src/primitives/queue/newer-code.ts';
 import { whenReady, whenRegularReady } from '../../../../src/primitives/queue/work.ts';
 import type { AnyRule } from '../../../../src/primitives/view.ts';
@@ -12,6 +14,7 @@ const waits = ['p', 'q'].flatMap((queue): { rule: AnyRule; args: unknown }[] => 
   { rule: whenReady, args: queue },
   { rule: whenRegularReady, args: queue },
   { rule: whenLaneReady, args: { queue, version: 2 } },
+  ...['x', 'y'].map((id) => ({ rule: readOutput, args: { queue, id, mark: '0', position: 0 } })),
 ]);
 const root = { user: 'root', revision: 1_000 };
 

@@ -1,0 +1,216 @@
+/** The `output` of one attempt of a handler or step, and the writers of one claim. */
+import { QuorateError } from '../../base/errors.ts';
+import { handlerWriter } from '../../primitives/output/output-log.ts';
+import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
+import { groupPath, type StepRef } from '../../primitives/workflow/step-record.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import { encodeForCall, text } from '../keys/formats.ts';
+import { type BufferHost, OutputBuffer, type Source } from './output-buffer.ts';
+
+export interface OutputHost extends BufferHost {
+  /** Created by the first write. */
+  output: ClaimOutput | undefined;
+  /** Whether no outcome has been chosen for the attempt yet. */
+  readonly undecided: boolean;
+  /** Whether the run's signal has fired, and why. Only the handler may read the signal itself. */
+  readonly aborted: boolean;
+  readonly abortReason: unknown;
+}
+
+/** The call of a step. */
+interface Caller {
+  readonly ref: StepRef;
+}
+
+const resolved = Promise.resolve();
+
+/** Callers need not await a write, because a refusal also fails the attempt. */
+function handled(write: Promise<void>): Promise<void> {
+  write.catch(() => {});
+  return write;
+}
+
+export class ClaimOutput extends OutputBuffer {
+  /** The writers that have chunks, by name, until their step is recorded or they are given up. */
+  readonly unrecorded = new Map<string, OutputWriter>();
+
+  /** Gives up the attempts of steps that have no result, by default all. */
+  giveUp(isPicked: (call: Caller) => boolean = () => true): void {
+    for (const writer of this.unrecorded.values())
+      if (writer.call !== undefined && isPicked(writer.call)) writer.giveUp();
+  }
+}
+
+export class OutputWriter implements Source {
+  /** Undefined for the handler. */
+  readonly call: Caller | undefined;
+  failure: Source['failure'];
+  readonly #host: OutputHost;
+  /** `returned`: its code has ended by itself, so a later write is a mistake. */
+  #state: 'open' | 'returned' | 'closed' = 'open';
+  #isGivenUp = false;
+  #name: string | undefined;
+  #waiting: Set<() => void> | undefined;
+  /** The first half of a character, which `text` could not store by itself. */
+  #half = '';
+  /** Keeps chunks in order if their format is asynchronous. It never rejects. */
+  #encoding: Promise<unknown> | undefined;
+
+  constructor(host: OutputHost, call?: Caller) {
+    this.#host = host;
+    this.call = call;
+  }
+
+  get name(): string {
+    this.#name ??= this.call === undefined ? handlerWriter : groupPath(this.call.ref);
+    return this.#name;
+  }
+
+  /** False in a job without output. */
+  get needsFlush(): boolean {
+    return (this.#host.output ?? this.failure) !== undefined;
+  }
+
+  write(value: unknown): Promise<void> {
+    const host = this.#host;
+    const { core, outputFormat } = host.context;
+    if (core.guard.isInCommand) return core.guard.dropCall();
+    if (this.#state !== 'open' || this.#isGivenUp || !host.undecided)
+      return handled(Promise.reject(this.#late()));
+    let encoded: Uint8Array | Promise<Uint8Array>;
+    try {
+      const chunk = outputFormat === text ? this.#wholeCharacters(value) : value;
+      encoded = encodeForCall(outputFormat, chunk, core.executor.cluster);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    host.output ??= new ClaimOutput(host);
+    if (this.#encoding === undefined && ArrayBuffer.isView(encoded)) return this.#add(encoded);
+    const earlier = this.#encoding;
+    const ready = Promise.all([encoded, earlier]);
+    const written: Promise<void> = ready.then(([bytes]) =>
+      this.#add(bytes).catch((error: unknown) => {
+        handled(written);
+        throw error;
+      }),
+    );
+    this.#encoding = ready.then(ignore, () => earlier);
+    return written;
+  }
+
+  /** Text that is cut at any length can end inside a surrogate pair. That half moves to the next chunk. */
+  #wholeCharacters(value: unknown): unknown {
+    if (typeof value !== 'string') return value;
+    const all = this.#half + value;
+    this.#half = /[\ud800-\udbff]/.test(all.slice(-1)) ? all.slice(-1) : '';
+    return all.slice(0, all.length - this.#half.length);
+  }
+
+  #add(bytes: Uint8Array): Promise<void> {
+    const output = this.#host.output!;
+    this.failure ??= output.failure;
+    const isFirst = this.failure === undefined && output.unrecorded.get(this.name) !== this;
+    if (isFirst) output.unrecorded.set(this.name, this);
+    output.add(this, bytes);
+    if (isFirst) output.hurry();
+    if (this.failure === undefined && !output.isFull) return resolved;
+    return handled(this.#waitForRoom(output));
+  }
+
+  async #waitForRoom(output: ClaimOutput): Promise<void> {
+    const host = this.#host;
+    if (this.failure === undefined && !host.aborted) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      this.#waiting ??= new Set();
+      this.#waiting.add(resolve);
+      void output.flush().then(resolve);
+      await promise;
+      this.#waiting.delete(resolve);
+    }
+    this.#throwIfFailed();
+    if (host.aborted) throw host.abortReason;
+    if (this.#state === 'closed') throw this.#ended();
+  }
+
+  /** Ends the writes that wait for room, which may take as long as an outage. */
+  interrupt(): void {
+    for (const resolve of this.#waiting ?? []) resolve();
+  }
+
+  #late(): unknown {
+    const host = this.#host;
+    const error = host.aborted ? host.abortReason : this.#ended();
+    if (this.#state === 'returned' && !host.aborted) {
+      const line = 'dropped output that was written after its handler or step had ended: await it';
+      host.context.core.logger.warn({ ...host.logFields, writer: this.name }, line);
+      this.#state = 'closed';
+    }
+    // Its code still runs, as in a race's loser or after an early suspension, and must not succeed without this chunk.
+    if (this.#state === 'open') this.failure ??= { error };
+    return error;
+  }
+
+  /** Its code has returned or thrown, or else was cut off. */
+  close(hasReturned: boolean): void {
+    if (this.#state === 'open') this.#state = hasReturned ? 'returned' : 'closed';
+    if (!hasReturned) this.interrupt();
+  }
+
+  /** Resolves once the store has its chunks, and the claim's earlier voids. @throws what refused them */
+  async flush(): Promise<void> {
+    const { output } = this.#host;
+    if (this.#encoding !== undefined) await this.#encoding;
+    await output?.flush();
+    if (this.#half !== '')
+      this.failure ??= {
+        error: new QuorateError(
+          'unsupported-value',
+          `the output of "${this.name}" ends with a lone surrogate: write the rest of the character`,
+        ),
+      };
+    // A step that has lost its claim can still report its result to a cancelled item.
+    if (!this.#host.aborted) this.failure ??= output?.failure;
+    this.#throwIfFailed();
+  }
+
+  /** For the handler: prepares a completion or suspension, and returns the claim for it. */
+  async finish(): Promise<ClaimRef> {
+    const host = this.#host;
+    host.output?.giveUp();
+    await this.flush().catch((error: unknown) => {
+      // The caller's command finds that out too, and reports how the handler has ended.
+      if (!hasCode(error, 'lock-lost')) throw error;
+    });
+    return (host.output ?? host).claim;
+  }
+
+  #throwIfFailed(): void {
+    if (this.failure !== undefined) throw this.failure.error;
+  }
+
+  /** Its step has a result, so its chunks stay. */
+  keep(): void {
+    this.#host.output?.unrecorded.delete(this.name);
+  }
+
+  /** Voids its chunks. If it has written any, it can no longer succeed. */
+  giveUp(): void {
+    const { output } = this.#host;
+    const hasChunks = output?.unrecorded.get(this.name) === this;
+    this.#isGivenUp = true;
+    if (hasChunks || this.#encoding !== undefined) this.failure ??= { error: this.#ended() };
+    if (!hasChunks) return;
+    this.interrupt();
+    output.unrecorded.delete(this.name);
+    output.add(this, undefined);
+  }
+
+  #ended(): QuorateError {
+    return new QuorateError(
+      'aborted',
+      `cannot write the output of "${this.name}": its attempt has ended`,
+    );
+  }
+}
+
+function ignore(): void {}

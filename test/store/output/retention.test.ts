@@ -1,0 +1,106 @@
+/** How long the output of a finished item is kept. */
+import { expect, it } from 'vitest';
+import { json, type QueueOptions } from '../../../src/store.ts';
+import { outputRig } from '../support/output-rig.ts';
+import { fail, numbers, rejects, rig } from '../support/rig.ts';
+
+const dayMs = 86_400_000;
+
+async function finished(options: QueueOptions = {}) {
+  const t = await outputRig(options);
+  const stop = new AbortController();
+  const write = (_: unknown, { output }: { output: { write(value: string): Promise<void> } }) =>
+    output.write('x'.repeat(10_000));
+  void t.queue.work(write, { signal: stop.signal });
+  await t.pass(10);
+  stop.abort();
+  t.cluster.crash(t.store);
+  return t;
+}
+
+it('keeps an output for a day, and then leaves no record', async () => {
+  const t = await finished({ keepCompleted: { ageMs: 2 * dayMs } });
+  await t.pass(dayMs - 100);
+  expect((await t.read()).log).toHaveLength(2);
+  await t.pass(2_000);
+  await rejects(t.remote.outputSoFar('a'), 'item-not-found', 'raise keepOutput');
+  expect(t.records().filter((key) => key.includes('output'))).toEqual([]);
+});
+
+it.each([{ ageMs: 0 }, { count: 0 }, { bytes: 5_000 }])(
+  'keeps it for a minute despite %o, also without its item',
+  async (keepOutput) => {
+    const t = await finished({ keepOutput, keepCompleted: { count: 0 } });
+    await t.pass(59_000);
+    expect(await t.remote.get('a')).toBeUndefined();
+    expect((await t.read()).log).toHaveLength(2);
+    await t.pass(2_000);
+    await rejects(t.remote.outputSoFar('a'), 'item-not-found');
+    expect(t.stored()).toEqual([]);
+  },
+);
+
+it('applies a lowered keepOutput to existing outputs, and an absent one changes nothing', async () => {
+  const t = await finished({ keepOutput: { ageMs: Number.POSITIVE_INFINITY } });
+  await t.other.queue('q', json(), { concurrency: 5 }).push(0);
+  await t.pass(3 * dayMs);
+  expect((await t.read()).log).toHaveLength(2);
+  await t.other.queue('q', json(), { keepOutput: { ageMs: dayMs } }).push(0);
+  await t.pass(10);
+  expect(t.stored()).toEqual([]);
+});
+
+it('keeps the newest outputs of all queues within an eighth of the quota', async () => {
+  const t = rig();
+  t.cluster.memory.quotaBytes = 8 * 25_000;
+  for (const at of numbers(4)) {
+    const queue = t.store.queue(`q${at % 2}`);
+    void queue.work((_, { output }) => output.write('x'.repeat(10_000)));
+    await queue.push(0, { id: `${at}` });
+    await t.pass(10);
+  }
+  await t.pass(62_000);
+  const heads = t.records().filter((key) => key.startsWith('#output/'));
+  expect(heads).toEqual(['#output/q0/2', '#output/q1/3']);
+});
+
+it.each([{}, { keepCompleted: { count: 0 } }])('discard() erases it (%o)', async (options) => {
+  const t = await finished(options);
+  expect(await t.remote.discard('a')).toBe(true);
+  await rejects(t.remote.outputSoFar('a'), 'item-not-found');
+  expect(t.records().filter((key) => key.includes('output'))).toEqual([]);
+});
+
+it('ends for an item that is deleted without having written', async () => {
+  const t = await outputRig({ keepCompleted: { count: 0 } });
+  await t.remote.cancel('a');
+  await t.pass(0);
+  expect(t.live.log).toEqual(['end cancelled']);
+  expect(t.stored()).toEqual([]);
+  // Once the queue has outputs, a reader that comes later gets the end too.
+  void t.queue.work((value, { output }) => value && output.write(value));
+  for (const value of [1, 0]) await t.within(10, t.queue.push(value, { id: `${value}` }));
+  await t.pass(30_000);
+  expect((await t.read(undefined, '0')).log).toEqual(['end completed']);
+});
+
+it.each([false, true])(
+  'a retry after the expiry has a whole output or none (recorded chunks: %s)',
+  async (isRecorded) => {
+    const t = await outputRig({ attempts: 1, keepOutput: { ageMs: 0 } });
+    let failures = 1;
+    void t.flow.work(async (_, run) => {
+      await run.step('a', ({ output }) => (isRecorded ? output.write('a') : undefined));
+      await run.step('b', ({ output }) =>
+        output.write('b').then(() => (failures-- > 0 ? fail() : 0)),
+      );
+    });
+    await t.pass(62_000);
+    await t.flow.retry('a');
+    await t.within(100, t.flow.result('a'));
+    const { log, error } = await t.read();
+    expect([log, Object(error).code]).toEqual(
+      isRecorded ? [[], 'item-not-found'] : [['b', 'end completed'], undefined],
+    );
+  },
+);
