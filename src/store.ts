@@ -182,6 +182,8 @@ export type { ScheduledRun, ScheduleOptions } from './store/schedules/options.ts
 export type { Schedule } from './store/schedules/schedule.ts';
 export type {
   SharedCache,
+  SharedCacheEntry,
+  SharedCacheLoadOptions,
   SharedCacheOptions,
   SharedCacheSetOptions,
 } from './store/shared-cache/shared-cache.ts';
@@ -281,7 +283,8 @@ async function openEmbedded(options: OpenStoreOptions, hasHeir?: () => boolean):
   }
   const { openBackend } = await import('./store/backends/embedded/open-backend.ts');
   const { nodePorts } = await import('./platform/node-ports.ts');
-  return openBackend(nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }), options);
+  const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
+  return openBackend(ports, { ...options, thread });
 }
 
 async function openShared(options: OpenStoreOptions, needsLastClose: boolean): Promise<Store> {

@@ -85,6 +85,7 @@ export const oldBehaviours = {
 const behaviours = {
   'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
   'release-0.9': [
+    'cache-keys',
     'exact-results',
     'kept-ids',
     'key-timers',
@@ -92,6 +93,7 @@ const behaviours = {
     'output',
     'producer-retries',
     'prompt-stop-checks',
+    'read-leases',
     'recovered-time',
     'strict-groups',
   ],

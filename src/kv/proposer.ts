@@ -34,6 +34,7 @@ export const leaderRequestKinds = {
   store: 4,
   clock: 5,
   channelHandOver: 9,
+  readLease: 10,
 } as const;
 
 function timedOut(cause: QuorateError): QuorateError {

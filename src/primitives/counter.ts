@@ -1,6 +1,7 @@
 /** The store operations on counters. A counter is a record that holds a safe integer. */
 import { QuorateError } from '../base/errors.ts';
 import { toText } from './byte-string.ts';
+import { isKeySlot, setSlot } from './cache-keys.ts';
 import { cacheHeadPrefix, counterPrefix, isCacheCounter } from './record-keys.ts';
 import * as is from './shape.ts';
 import { requireBlobs, rule, type View } from './view.ts';
@@ -33,7 +34,12 @@ export const setCounter = rule({
   name: 'counter-set',
   since: 'always',
   args: is.tuple(counterKey, is.integer),
-  run: (view, [key, value]): number => store(view, key, value),
+  run(view, [key, value]): number {
+    if (!view.native || !isKeySlot(key) || !view.has('cache-keys')) return store(view, key, value);
+    view.authorize('write', key);
+    setSlot(view, key, value);
+    return value;
+  },
 });
 
 export const freedPerCall = 500;

@@ -33,7 +33,7 @@ export function between(min: number, max: number): Shape<number> {
 export const count: Shape<number> = between(0, Number.MAX_SAFE_INTEGER);
 export const duration: Shape<number> = between(0, durationMsMax);
 
-function matching(pattern: RegExp): Shape<string> {
+export function matching(pattern: RegExp): Shape<string> {
   return (value): value is string => typeof value === 'string' && pattern.test(value);
 }
 
@@ -58,6 +58,10 @@ export function oneOf<const Value>(values: readonly Value[]): Shape<Value> {
 
 export function optional<Value>(shape: Shape<Value>): Shape<Value | undefined> {
   return (value): value is Value | undefined => value === undefined || shape(value);
+}
+
+export function nullable<Value>(shape: Shape<Value>): Shape<Value | null> {
+  return (value): value is Value | null => value === null || shape(value);
 }
 
 export function list<Value>(shape: Shape<Value>): Shape<readonly Value[]> {

@@ -1,12 +1,14 @@
 /** A Keyv adapter, for a cache shared by all instances of a service. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { readOptions } from '../../base/known-options.ts';
+import { readNumber, readOptions } from '../../base/known-options.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
 import { TtlMap } from '../ttl-map.ts';
-import { CachedKeyv } from './cached-keyv.ts';
+import { type CachedKey, CachedKeyv } from './cached-keyv.ts';
+import { beginningOf, placeOf, unprefixedMark } from './names.ts';
+import { Namespaces } from './namespaces.ts';
 
 /** Options of {@link KeyvStorage}. */
 export interface KeyvStorageOptions {
@@ -20,11 +22,6 @@ export interface KeyvStorageOptions {
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
-
-/**
- * Marks a key whose namespace prefix was added by the adapter, not Keyv, so iteration can strip it.
- */
-const unprefixedMark = '\u001f';
 
 /** An entry for `setMany()`. */
 export interface KeyvEntry {
@@ -55,8 +52,9 @@ export class KeyvStorage {
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
   readonly #cached: CachedKeyv | undefined;
+  readonly #namespaces = new Namespaces();
   #isAttached = false;
-  #wasAskedForCapabilities = false;
+  #capabilities: 'unread' | 'read' | 'attached' = 'unread';
 
   /** @param store the backing store; Keyv's `disconnect()` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
@@ -66,24 +64,30 @@ export class KeyvStorage {
     if (cache === undefined) return;
     this.#cached = new CachedKeyv(cache, prefix, callOptionsOf(options));
     // Otherwise Keyv 6 would clear a namespace by iterating.
-    this.namespace = undefined;
+    Object.defineProperty(this, 'namespace', {
+      enumerable: true,
+      get: () => this.#namespaces.current,
+      set: (namespace) => this.#namespaces.assign(namespace),
+    });
   }
 
-  /** @internal Only Keyv 6 reads it. */
+  /** @internal Only Keyv 6 reads it, before it calls `on()`. */
   get capabilities(): undefined {
-    this.#wasAskedForCapabilities = true;
+    this.#capabilities = 'read';
     return undefined;
   }
 
   /** Required by Keyv. No events are emitted: an error rejects the call that caused it. */
   on(): this {
     this.#isAttached = true;
+    this.#namespaces.attach(this.#capabilities === 'read');
+    if (this.#capabilities === 'read') this.#capabilities = 'attached';
     return this;
   }
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    if (this.#cached) return (await this.#cached.get(this.#cacheKeyOf(key))) as Value | undefined;
+    if (this.#cached) return (await this.#cached.get(this.#cachedKey(key))) as Value | undefined;
     const [place, ...older] = this.#placesOf(key);
     // For a namespace with a colon, first read the key that release 0.3 used. `set()` deletes it,
     // so if it exists, an instance still on 0.3 wrote it later, during a rollout.
@@ -98,27 +102,37 @@ export class KeyvStorage {
 
   /** The values in the order of the keys. */
   async getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    return Promise.all(keys.map((key) => this.get<Value>(key)));
+    if (!this.#cached) return Promise.all(keys.map((key) => this.get<Value>(key)));
+    const values = await this.#cached.getMany(keys.map((key) => this.#cachedKey(key)));
+    return values as (Value | undefined)[];
   }
 
   /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    if (this.#cached)
-      return this.#cached.set(this.#cacheKeyOf(key), value, ttlMs || undefined, this.namespace);
+    if (this.#cached) return (await this.setMany([{ key, value, ttl: ttlMs }]))[0]!;
     const [place, ...older] = this.#placesOf(key);
-    await this.#values.put(place, value, ttlMs || undefined, this.namespace ?? '');
+    await this.#values.put(place, value, ttlMsOf(ttlMs), this.namespace ?? '');
     for (const legacy of older) await this.#values.deleteUnowned(legacy);
     return true;
   }
 
   /** Writes several entries, not atomically. */
   async setMany(entries: readonly KeyvEntry[]): Promise<boolean[]> {
-    return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+    if (!this.#cached)
+      return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+    await this.#cached.setMany(
+      entries.map(({ key, value, ttl }) => ({
+        ...this.#cachedKey(key),
+        value,
+        ttlMs: ttlMsOf(ttl),
+      })),
+    );
+    return entries.map(() => true);
   }
 
   /** Deletes a key. @returns whether it existed */
   async delete(key: string): Promise<boolean> {
-    if (this.#cached) return this.#cached.delete(this.#cacheKeyOf(key));
+    if (this.#cached) return (await this.#cached.deleteMany([this.#cachedKey(key)]))[0]!;
     const deletes = this.#placesOf(key).map((place, at) =>
       at === 0 ? this.#values.delete(place) : this.#values.deleteUnowned(place),
     );
@@ -127,7 +141,8 @@ export class KeyvStorage {
 
   /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
-    const existed = await Promise.all(keys.map((key) => this.delete(key)));
+    const existed = await (this.#cached?.deleteMany(keys.map((key) => this.#cachedKey(key))) ??
+      Promise.all(keys.map((key) => this.delete(key))));
     // The result type is that of Keyv 5.
     return (this.#isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
@@ -139,13 +154,13 @@ export class KeyvStorage {
 
   /** Like `has()`, for several keys. */
   async hasMany(keys: readonly string[]): Promise<boolean[]> {
-    return Promise.all(keys.map((key) => this.has(key)));
+    return (await this.getMany(keys)).map((value) => value !== undefined);
   }
 
   /** Deletes the namespace's entries, or all of the adapter's entries if no namespace is set. */
   async clear(): Promise<void> {
     const { namespace } = this;
-    if (this.#cached) return this.#cached.clear(namespace);
+    if (this.#cached) return this.#cached.clear(this.#namespaces.all);
     const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
     await this.#values.clear(beginning);
     if (legacy === beginning) return;
@@ -175,13 +190,12 @@ export class KeyvStorage {
 
   /** Keyv 5 and 6 both call `on()`, but without `cache` only 5 assigns a namespace. */
   get #isKeyv6(): boolean {
-    if (this.#cached) return this.#wasAskedForCapabilities;
+    if (this.#cached) return this.#capabilities !== 'unread';
     return this.#isAttached && !Object.hasOwn(this, 'namespace');
   }
 
-  /** The same for Keyv 5 and 6, so that both see each other's deletes. */
-  #cacheKeyOf(key: string): string {
-    return this.#placesOf(this.#isKeyv6 ? beginningOf(this.namespace) + key : key)[0];
+  #cachedKey(key: string): CachedKey {
+    return this.#namespaces.keyOf(String(key));
   }
 
   /**
@@ -198,12 +212,7 @@ export class KeyvStorage {
   }
 }
 
-/** How Keyv prefixes the keys of a namespace. */
-function beginningOf(namespace: string | undefined): string {
-  return namespace === undefined ? '' : `${namespace}:`;
-}
-
-/** Colons are replaced, or the namespace `a:b` would be part of the namespace `a`. */
-function placeOf(namespace: string | undefined): string {
-  return beginningOf(namespace?.replaceAll(':', unprefixedMark));
+/** 0 means no expiry. Keyv 5 passes on a TTL that is text, as from an environment variable. */
+function ttlMsOf(ttl: unknown): number | undefined {
+  return (ttl ? readNumber('ttl', ttl) : 0) || undefined;
 }

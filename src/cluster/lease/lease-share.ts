@@ -37,6 +37,12 @@ export class LeaseShare {
     return this.#init.member.system.roles?.isLeased === true && this.#share.flushesClaims === true;
   }
 
+  /** How much longer this member may serve without another share. */
+  get leftMs(): number {
+    if (this.#init.member.system.roles?.isLeased !== true) return Number.POSITIVE_INFINITY;
+    return this.#share.untilMs - this.#leaseClock.nowMs();
+  }
+
   /** Call it when the roles may have changed. */
   wake(): void {
     this.#pacer.wake();

@@ -194,6 +194,11 @@ export class Manager implements MemberManager {
     this.member.stopped.fire(error ?? new QuorateError('closing', 'this member has closed'));
   }
 
+  get servesForMs(): number {
+    if (this.obstacle() !== undefined) return 0;
+    return this.bucket?.share.leftMs ?? Number.POSITIVE_INFINITY;
+  }
+
   obstacle(sessionTtlMs?: number): string | undefined {
     return this.bucket?.obstacle(sessionTtlMs);
   }

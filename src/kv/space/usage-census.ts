@@ -11,8 +11,9 @@ import type { Clock } from '../../ports/clock.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { StoreView } from '../../ports/store.ts';
 import { toText } from '../../primitives/byte-string.ts';
+import { cacheKeysPrefix } from '../../primitives/cache-keys.ts';
 import { ownerOf } from '../../primitives/queue/notices.ts';
-import { unescaped } from '../../primitives/record-keys.ts';
+import { counterPrefix, unescaped } from '../../primitives/record-keys.ts';
 import type { KvMachine } from '../machine.ts';
 import type { SpaceUsage } from './usage.ts';
 
@@ -168,6 +169,7 @@ const queueRecord =
 function userOfRecord(key: string): string {
   if (!key.startsWith('#')) return userOfKey(key);
   if (key.startsWith('#ttl/')) return userOfKey(key.slice('#ttl/'.length));
+  if (key.startsWith(cacheKeysPrefix)) return userOfKey(counterPrefix);
   const topic = /^#(?:topic|message)\/([^/]+)/.exec(key)?.[1];
   if (topic !== undefined) return `topic ${topic}`;
   const queue = queueRecord.exec(key)?.[1];

@@ -27,6 +27,8 @@ import { Downtime } from './downtime.ts';
 import type { ExpiredReads } from './expired-reads.ts';
 import { decodeForwarded, encodeForwarded } from './forwarded-request.ts';
 import { GroupCommit, operationsIn } from './group-commit.ts';
+import { LeaseGrants } from './read-leases/grants.ts';
+import { LeaseHolder } from './read-leases/holder.ts';
 import { StoreService } from './store-service.ts';
 
 export interface StoreRouterInit {
@@ -46,6 +48,8 @@ export interface StoreRouterInit {
 const overdraft = { share: 0.25, bytesMin: 16 * 2 ** 20 };
 
 export class StoreRouter {
+  readonly leaseHolder: LeaseHolder;
+  readonly #grants: LeaseGrants;
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
   readonly #census: UsageCensus;
@@ -71,6 +75,15 @@ export class StoreRouter {
     });
     this.#groupCommit = new GroupCommit(clock);
     this.#downtime = this.#newDowntime();
+    this.#grants = new LeaseGrants({
+      ...init,
+      logUse: async () => {
+        await this.#catchUp({});
+        if (!this.#downtime.isCurrent) await this.#downtime.counted();
+        await this.#service.logReadLeases();
+      },
+    });
+    this.leaseHolder = new LeaseHolder(init);
     this.#service = new StoreService({
       machine,
       clock,
@@ -87,6 +100,7 @@ export class StoreRouter {
       quotaBytes: () => init.housekeeping.quotaBytes,
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
+      outlastLeases: (calls) => this.#grants.outlast(calls),
       propose: (command, options) =>
         command.action === 'commands'
           ? this.#proposeInGroup(command, options)
@@ -96,11 +110,13 @@ export class StoreRouter {
     proposer.onLeaderCall(leaderRequestKinds.clock, (payload) =>
       this.#downtime.answer(payload.subarray(1)),
     );
+    proposer.onLeaderCall(leaderRequestKinds.readLease, (payload) => this.#grants.answer(payload));
     member.addCleanup(() => this.#downtime.close());
     this.#stopListening = proposer.group.onLeadership((leadership) => {
       const changed = this.#leaderChanged;
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
+      this.#grants.noteTerm();
       this.#service.leadershipChanged();
       this.#channels.leadershipChanged(leadership);
       this.#downtime.leaderChanged();
@@ -146,6 +162,8 @@ export class StoreRouter {
 
   close(): void {
     this.#stopListening();
+    this.leaseHolder.close();
+    this.#grants.close();
     this.#service.close();
     this.#channels.close();
     void this.#downtime.close();

@@ -6,6 +6,7 @@
 import { releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { featuresOf, latestRelease, minimumLevel, type Release } from '../../base/features.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { latin1Bytes } from '../../base/latin1.ts';
 import { lowLevelError } from '../../base/minimum-level.ts';
 import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
@@ -14,6 +15,7 @@ import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { Lane } from '../../ports/scheduler.ts';
 import { sleep } from '../../ports/sleep.ts';
+import { isKeySlot } from '../../primitives/cache-keys.ts';
 import { keysCheckedBy } from '../../primitives/keys.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
@@ -37,6 +39,7 @@ import { ClusterClock } from './cluster-clock.ts';
 import { DropLog } from './drop-log.ts';
 import { ExpiredReads } from './expired-reads.ts';
 import { LongPolls, type Poll } from './long-polls.ts';
+import { cacheKeysWrittenBy } from './read-leases/cache-writes.ts';
 import { addAgain, WaitSessions } from './wait-sessions.ts';
 
 /** The replication below the service. */
@@ -64,6 +67,8 @@ export interface StoreHost {
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
   /** Resolves when local reads are linearizable. */
   readIndex(options: CallOptions): Promise<void>;
+  /** Resolves when no read lease hides what these calls have written. Undefined if none does. */
+  outlastLeases?(calls: readonly WireCall[]): Promise<void> | undefined;
 }
 
 const noBatch = new Uint8Array(0);
@@ -172,6 +177,11 @@ export class StoreService {
     await this.#propose('tick', noOptions);
   }
 
+  /** Logs that read leases are in use, so that every later leader waits for them. */
+  async logReadLeases(): Promise<void> {
+    await this.#propose('read-leases', noOptions);
+  }
+
   leadershipChanged(): void {
     this.#ledSinceRevision = undefined;
     this.#endWaits();
@@ -198,9 +208,23 @@ export class StoreService {
       const { calls } = withoutAdditions(() => decodeMessage(batch, commandsShape).header);
       await this.expiredReads.beforeKeys(checkedKeys(calls), options);
     }
-    const applied = await this.#propose('commands', options, batch);
+    let applied: AppliedBatch | undefined;
+    try {
+      applied = await this.#propose('commands', options, batch);
+    } catch (error) {
+      throw this.#batchError(error, batch);
+    }
     this.#checkReadable(true);
-    return machine.store.respond(applied, this.#time.nowMs);
+    const response = machine.store.respond(applied, this.#time.nowMs);
+    return this.#host.outlastLeases?.(applied?.calls ?? [])?.then(() => response) ?? response;
+  }
+
+  /** After `no-space`, a cache's client checks only the slot's shared counter, and would leave a value in place. */
+  #batchError(error: unknown, batch: Uint8Array): unknown {
+    if (!hasCode(error, 'no-space') || !this.#host.supports(releaseOf('cache-keys'))) return error;
+    const { calls } = withoutAdditions(() => decodeMessage(batch, commandsShape).header);
+    if (!calls.flatMap(cacheKeysWrittenBy).some(isKeySlot)) return error;
+    return new QuorateError('too-many-requests', (error as Error).message, { cause: error });
   }
 
   get #hasKeyTimers(): boolean {

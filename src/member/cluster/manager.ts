@@ -84,6 +84,8 @@ export interface MemberManager {
    * @param sessionTtlMs the TTL of the session that the call grants or renews, if any
    */
   obstacle(sessionTtlMs?: number): string | undefined;
+  /** How long it is certain that no recovery replaces the cluster. 0 if there is an obstacle. */
+  readonly servesForMs: number;
   /** Calls `listener` when the member stops. Returns a function that unsubscribes. */
   onStop(listener: () => void): () => void;
   /** Called as soon as the member stops, with the reason. */

@@ -3,6 +3,7 @@
  * again, but the caller may have lost its permissions since, and a response can include current
  * state.
  */
+import { dropCacheKeys, setCacheKey } from '../cache-keys.ts';
 import { authorizeChanges, type Changes } from '../changes.ts';
 import { addToCounter, freeCounters, setCounter } from '../counter.ts';
 import type { FenceArgs } from '../fence.ts';
@@ -45,6 +46,11 @@ const checks: ReadonlyMap<string, Check> = new Map([
   }),
   check(setCounter, (view, [key]) => view.authorize('write', key)),
   check(freeCounters, (view, { head }) => view.authorize('write', head)),
+  check(setCacheKey, (view, [slot]) => {
+    view.authorize('read', slot);
+    view.authorize('write', slot);
+  }),
+  check(dropCacheKeys, (view, cache) => view.authorize('write', `${cache}k`, `${cache}l`)),
   // Only check read access: a call that changes nothing, such as a denied one, needs no more.
   check(takeLimit, (view, [key]) => view.authorize('read', key)),
   check(takeQuota, (view, [key]) => view.authorize('read', key)),

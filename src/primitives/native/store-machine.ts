@@ -34,6 +34,7 @@ import { needsResponder, ruleFor, rulesByName, timerHandlers } from './rule-tabl
  * The kinds of log entries, in the order of their numbers in the log. `finalize` switches the store
  * to native commands, and `activate` does so only if it was never used. `resume` is a tick after
  * the whole cluster was stopped. `expire` removes the expired keys that a read waits for.
+ * `read-leases` precedes the first grant of one.
  */
 export const storeActions = [
   'commands',
@@ -43,6 +44,7 @@ export const storeActions = [
   'resume',
   'expire',
   'quota',
+  'read-leases',
 ] as const;
 
 /** The format version of commands and records. Each log entry and the state carry it. */
@@ -95,6 +97,7 @@ const timersAtOnce = 1_000;
 const shortStep = { timers: 128, batchBytesPerTimer: 32, changesPerTimer: 6 };
 /** Keys have a share of their own in each entry. It is replicated like the numbers above. */
 const keyTimersPerTick = 512;
+const readLeasesKey = '#read-leases';
 const responseBytesMax = 2 ** 20;
 const noBlobs: readonly Uint8Array[] = [];
 export const ownPrefix = new TextEncoder().encode('quorate/');
@@ -134,6 +137,11 @@ export class StoreMachine {
   /** The quota as the rules know it. Undefined until they need one. */
   get quotaBytes(): number | undefined {
     return loggedQuota(this);
+  }
+
+  /** Whether a leader may ever have granted a read lease. */
+  get usesReadLeases(): boolean {
+    return this.records.get(readLeasesKey) !== undefined;
   }
 
   get nextTimerMs(): number | undefined {
@@ -194,6 +202,7 @@ export class StoreMachine {
         setQuota(this.#view, Number(latin1(command.batch)));
         armShelf(this.#view, storeShelf);
       }
+      if (action === 'read-leases') this.records.set(readLeasesKey, true);
       if (action !== 'commands') return undefined;
       this.#requireReady();
       this.#view.identity = identity;

@@ -7,6 +7,7 @@ import type { Registry } from 'prom-client';
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Kv } from '../../kv/api.ts';
+import type { BoardMemory } from '../../kv/store/read-leases/board.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import type { Member } from '../../member/member.ts';
 import type {
@@ -252,6 +253,14 @@ export abstract class Backend {
   /** Keeps a lease alive while this thread is blocked, if the backend can. */
   renewInBackground(_id: bigint, _intervalMs: number): BackgroundRenewal | undefined {
     return undefined;
+  }
+
+  /**
+   * Asks the member in this process for a read lease, under which it keeps the board current.
+   * @returns how long it lasts from before this call; 0 if there is none
+   */
+  async leaseReads(_board: BoardMemory): Promise<number> {
+    return 0;
   }
 
   /** The status and roles, if this is a client of a self-managing cluster that has a leader. */

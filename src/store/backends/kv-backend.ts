@@ -4,6 +4,8 @@ import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';
 import { requestFlush } from '../../cluster/backup/flush-client.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
+import type { BoardMemory } from '../../kv/store/read-leases/board.ts';
+import type { LeaseHolder } from '../../kv/store/read-leases/holder.ts';
 import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';
 import { onBeat } from '../../ports/beats.ts';
@@ -29,6 +31,8 @@ import { withSpaceMetrics } from './space-metrics.ts';
 export interface KvBackendInit extends BackendPorts {
   readonly kv: Kv;
   readonly member: Member;
+  /** Absent if the member must hold no read lease. */
+  readonly leaseHolder?: LeaseHolder | undefined;
   /**
    * Connects to the remaining members once this one has been removed; until then returns undefined.
    */
@@ -40,6 +44,7 @@ export class KvBackend extends Backend {
   readonly #localCall: BackendCall;
   readonly #kv: Kv;
   readonly #member: Member;
+  readonly #leaseHolder: LeaseHolder | undefined;
   #registry: Registry | undefined;
   #connectSuccessors: KvBackendInit['connectSuccessors'];
   #successors: Backend | undefined;
@@ -47,9 +52,11 @@ export class KvBackend extends Backend {
   /** Whether this member has caught up with its current leader. */
   #isCurrent = false;
 
-  constructor({ clock, random, logger, kv, member, connectSuccessors }: KvBackendInit) {
-    super({ clock, random, logger });
-    this.#connectSuccessors = connectSuccessors;
+  constructor(init: KvBackendInit) {
+    super(init);
+    const { kv, member } = init;
+    this.#connectSuccessors = init.connectSuccessors;
+    this.#leaseHolder = init.leaseHolder;
     this.#served = { kv, member };
     this.#localCall = kvCalls(kv);
     this.#kv = kv;
@@ -163,6 +170,10 @@ export class KvBackend extends Backend {
 
   override async isNeeded(): Promise<boolean> {
     return this.#member.manager?.isNeeded === true;
+  }
+
+  override async leaseReads(board: BoardMemory): Promise<number> {
+    return (await this.#leaseHolder?.renew(board)) ?? 0;
   }
 
   override onEnd(listener: (error: QuorateError) => void): () => void {

@@ -10,10 +10,12 @@ const manualClock = ['expectIo', 'skipsMs', 'checkConnected'];
 const ofOtherKinds = ['served', 'currentRevision', 'alarm', 'clusterStatus'];
 /** The thread and the shared directory each give a `ProxyBackend` their own lifecycle. */
 const lifecycle = ['farewellMs', 'renewInBackground', 'onEnd', 'close'];
+/** Only a thread can share memory, so it adds this too. */
+const sharedMemory = ['leaseReads'];
 
 it.each([
   [SwitchingBackend, manualClock],
-  [ProxyBackend, [...manualClock, ...ofOtherKinds, ...lifecycle]],
+  [ProxyBackend, [...manualClock, ...ofOtherKinds, ...lifecycle, ...sharedMemory]],
 ])('%o relays every member that applies to it', ({ prototype }, inherited) => {
   const defaults = Object.getOwnPropertyNames(Backend.prototype);
   const kept = defaults.filter((name) => !Object.hasOwn(prototype, name));

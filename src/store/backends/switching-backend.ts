@@ -6,6 +6,7 @@
  */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import type { BoardMemory } from '../../kv/store/read-leases/board.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { TxnRequest } from '../../mvcc/request.ts';
@@ -159,6 +160,10 @@ export class SwitchingBackend extends Backend {
 
   override async isNeeded(): Promise<boolean> {
     return (await this.#current?.isNeeded()) === true;
+  }
+
+  override async leaseReads(board: BoardMemory): Promise<number> {
+    return (await this.#current?.leaseReads(board)) ?? 0;
   }
 
   override retire(isRetiring: boolean): void {

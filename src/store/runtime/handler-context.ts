@@ -27,6 +27,8 @@ export interface HandlerContext {
   readonly call?: { readonly branch: object; readonly step?: object } | undefined;
   /** The `lock()` calls around the caller, innermost first. */
   readonly locks?: readonly LockScope[] | undefined;
+  /** The loads of shared caches around the caller. */
+  readonly loads?: readonly object[] | undefined;
 }
 
 interface AsyncContexts {

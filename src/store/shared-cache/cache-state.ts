@@ -3,24 +3,34 @@
  * Handles of one name share it.
  */
 import { warnOnce } from '../../base/warnings.ts';
-import { after } from '../../ports/sleep.ts';
+import { timerDelayMsMax } from '../../ports/clock.ts';
+import { endOfTurn, waitAtMost } from '../../ports/sleep.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import { ownText } from '../local/own-text.ts';
 import type { Core } from '../runtime/core.ts';
 import { Counters, type Windows } from './counters.ts';
-import { Entries, type Entry, sizeOf } from './entries.ts';
-import { countersRange, Layout } from './layout.ts';
+import { Entries, type Entry, proofOf, sizeOf } from './entries.ts';
+import { countersRange, Layout, plainKey } from './layout.ts';
+import { Loads } from './loads.ts';
+import { partSize, partsOf } from './parts.ts';
 import { Peers, valueBytesMax } from './peers.ts';
-import { Writes } from './writes.ts';
+import { type ReadLease, readLeaseOf } from './read-lease.ts';
+import { type Change, Writes } from './writes.ts';
 
 export interface CacheSettings {
   readonly bytesMax: number;
   readonly waitMs: number;
   readonly counters: number | undefined;
+  readonly readLeases: boolean;
 }
 
 type Described = Pick<Entry, 'key' | 'tags' | 'expiresAtMs'>;
+
+/** A value to set. One that has expired deletes its key. */
+export interface Item extends Omit<Change, 'stamp'> {
+  readonly value: Uint8Array | Promise<Uint8Array>;
+}
 
 /** With more reads than this waiting, a get would not end in time. */
 const waitingReadsMax = 20_000;
@@ -29,6 +39,12 @@ const describedBytesMax = 2 ** 17;
 const noTags: readonly string[] = [];
 const noValue = new Uint8Array();
 
+/** @param earlier what must end first. The delete keeps its place among the writes meanwhile. */
+export function deletion(key: string, earlier?: Promise<unknown>): Item {
+  const value = earlier?.then(() => noValue) ?? noValue;
+  return { key, tags: noTags, expiresAtMs: Number.NEGATIVE_INFINITY, value };
+}
+
 export class CacheState {
   hits = 0;
   misses = 0;
@@ -36,6 +52,8 @@ export class CacheState {
   readonly settings: CacheSettings;
   readonly entries: Entries;
   readonly peers: Peers;
+  readonly loads: Loads;
+  readonly #lease: ReadLease | undefined;
   readonly #core: Core;
   readonly #layout: Layout;
   readonly #windows: Windows;
@@ -50,8 +68,15 @@ export class CacheState {
     const counters = new Counters(core, layout, windows, count);
     this.name = name;
     this.settings = settings;
-    this.entries = new Entries(settings.bytesMax);
+    this.entries = new Entries(settings.bytesMax, core.clock);
     this.peers = new Peers(core, layout.channel, this.entries, settings.waitMs);
+    this.loads = new Loads({
+      ...{ core, counters, windows, entries: this.entries, waitMs: settings.waitMs },
+      newStamp: () => this.peers.newStamp(),
+      keep: (...args) => this.#keep(...args),
+      report: (error) => this.#report(error),
+    });
+    this.#lease = settings.readLeases ? readLeaseOf(core) : undefined;
     this.#core = core;
     this.#layout = layout;
     this.#windows = windows;
@@ -68,62 +93,87 @@ export class CacheState {
     });
   }
 
-  /** Resolves within `waitMs`. @throws QuorateError `native-store-required` */
-  get<Value>(
-    key: string,
+  /** The value, if a read lease shows that it is current. */
+  leased(key: string): Uint8Array | undefined {
+    if (this.#lease === undefined) return undefined;
+    const wallMs = this.#core.clock.wallMs();
+    if (!this.#lease.isHeld(wallMs)) return undefined;
+    const entry = this.entries.latest(key);
+    if (entry?.witness === undefined || wallMs >= entry.expiresAtMs) return undefined;
+    return this.#lease.isUnchanged(entry.witness)
+      ? this.entries.use(entry.stamp)!.value
+      : undefined;
+  }
+
+  /**
+   * The values in the order of the keys. It stops waiting once the store and the writers have been silent for
+   * `waitMs`, or twice that in a batch of several parts.
+   *
+   * @param onStamp gets what each key's counter holds
+   * @throws QuorateError `native-store-required`
+   */
+  async read<Value>(
+    keys: readonly string[],
     decode: (value: Uint8Array) => Promise<Value | undefined>,
-  ): Promise<Value | undefined> {
-    return new Promise<Value | undefined>((resolve, reject) => {
-      let hasEnded = false;
-      const end = (value?: Value): void => {
-        if (hasEnded) return;
-        hasEnded = true;
-        cancel();
-        if (value === undefined) this.misses++;
-        else this.hits++;
-        resolve(value);
-      };
-      const cancel = after(this.#core.clock, this.settings.waitMs, () => end());
-      // In a later turn, so that a caller that retries at once cannot starve the event loop.
-      if (this.#windows.reads.waiting > waitingReadsMax)
-        return this.#core.clock.endOfTurn(() => end());
-      this.#lookUp(key)
-        .then((entry) => entry && decode(entry.value))
-        .then(end, (error: unknown) => {
-          if (hasCode(error, 'native-store-required')) reject(error);
-          else this.#report(error);
-          end();
-        });
+    onStamp?: (stamp: number) => void,
+  ): Promise<(Value | undefined)[]> {
+    const { clock } = this.#core;
+    const values: (Value | undefined)[] = keys.map(() => undefined);
+    let answers = 0;
+    const answered = (stamp: number): void => {
+      answers++;
+      onStamp?.(stamp);
+    };
+    const readOne = async (key: string, at: number): Promise<void> => {
+      try {
+        const bytes = this.leased(key) ?? (await this.#lookUp(key, answered))?.value;
+        values[at] = bytes && (await decode(bytes));
+      } catch (error) {
+        if (hasCode(error, 'native-store-required')) throw error;
+        this.#report(error);
+      }
+    };
+    for (let from = 0; from < keys.length; from += partSize) {
+      const isOverloaded = this.#windows.reads.waiting > waitingReadsMax;
+      // Neither a long batch nor a caller that retries at once may starve the event loop.
+      if (from > 0 || isOverloaded) await endOfTurn(clock);
+      if (isOverloaded) break;
+      const before = answers;
+      const part = keys.slice(from, from + partSize).map((key, at) => readOne(key, from + at));
+      const waitMs = this.settings.waitMs * (keys.length > partSize ? 2 : 1);
+      const hasEnded = await waitAtMost(
+        clock,
+        Math.min(waitMs, timerDelayMsMax),
+        Promise.all(part),
+      );
+      if (!hasEnded && answers === before) break;
+    }
+    // A copy, because late reads go on filling it.
+    return [...values];
+  }
+
+  /** Keeps the values at once, so that a pending write holds no memory beyond `bytesMax`. */
+  async write(items: readonly Item[], limits: Limits): Promise<void> {
+    const encodings: Promise<number>[] = [];
+    const parts = partsOf(items, partSize).map((part) => this.#hold(part, encodings));
+    const ended: Promise<void>[] = [];
+    const end = (at: number, proofs: readonly (string | undefined)[]): void => {
+      ended[at] ??= parts[at]!.end(proofs);
+    };
+    const changes = parts.map((part) => part.changes);
+    const written = this.#writes.set(changes, limits, end).finally(() => {
+      for (const at of parts.keys()) end(at, []);
+      return Promise.all(ended);
     });
+    await Promise.all([written, Promise.all(encodings)]);
   }
 
-  /** Keeps the value at once, so that a pending set holds no memory beyond `bytesMax`. */
-  set(about: Described, value: Uint8Array | Promise<Uint8Array>, limits: Limits): Promise<void> {
-    const { promise: proof, resolve: settle } = Promise.withResolvers<string | undefined>();
-    const replaced = this.entries.latest(about.key)?.stamp;
-    const keep = (bytes: Uint8Array): number => this.#keep(about, bytes, proof);
-    const kept = ArrayBuffer.isView(value) ? Promise.resolve(keep(value)) : value.then(keep);
-    const stamp = kept.catch(() => undefined);
-    let stored: string | undefined;
-    const written = this.#writes.set(about, stamp, limits, (found) => (stored = found));
-    const ended = written.finally(async () => {
-      settle(stored);
-      const entry = this.entries.peek((await stamp) ?? 0);
-      if (stored === undefined) return this.entries.drop(entry?.stamp);
-      if (entry !== undefined) entry.proof = stored;
-      this.entries.drop(replaced);
-    });
-    return Promise.all([kept, ended]).then(() => {});
-  }
-
-  /** @param earlier what must end first. The delete keeps its place among the writes meanwhile. */
-  delete(key: string, limits: Limits, earlier?: Promise<unknown>): Promise<void> {
-    const value = earlier?.then(() => noValue) ?? noValue;
-    return this.set({ key, tags: noTags, expiresAtMs: Number.NEGATIVE_INFINITY }, value, limits);
-  }
-
-  invalidate(keys: readonly string[], tags: readonly string[], limits: Limits): Promise<void> {
-    return this.#writes.invalidate(keys, tags, this.peers.newStamp(), limits);
+  async invalidate(keys: readonly string[], tags: readonly string[], limits: Limits) {
+    const deletions = keys.map((key) => deletion(key));
+    await Promise.all([
+      keys.length > 0 && this.write(deletions, limits),
+      tags.length > 0 && this.#writes.invalidate(tags, this.peers.newStamp(), limits),
+    ]);
   }
 
   async clear(limits: Limits): Promise<void> {
@@ -132,30 +182,77 @@ export class CacheState {
     await this.#counters.free(limits);
   }
 
-  async #lookUp(key: string): Promise<Entry | undefined> {
+  /** Keeps values as unproven entries, until `end` gets the outcome of their writes. */
+  #hold(items: readonly Item[], encodings: Promise<number>[]) {
+    const { entries } = this;
+    const outcome = Promise.withResolvers<void>();
+    const replaced: (number | undefined)[] = [];
+    const changes = items.map((item): Change => {
+      const { key, aliases, tags, expiresAtMs, value } = item;
+      const old = entries.latest(key)?.stamp;
+      replaced.push(old);
+      if (old !== undefined) entries.retire(old);
+      const keep = (bytes: Uint8Array): number => this.#keep(item, bytes, outcome.promise);
+      if (ArrayBuffer.isView(value)) return { key, aliases, tags, expiresAtMs, stamp: keep(value) };
+      encodings.push(value.then(keep));
+      return { key, aliases, tags, expiresAtMs, stamp: encodings.at(-1)!.catch(() => undefined) };
+    });
+    const end = async (proofs: readonly (string | undefined)[]): Promise<void> => {
+      if (proofs.length === 0) outcome.resolve();
+      const stamps = await Promise.all(changes.map(({ stamp }) => stamp));
+      for (const [at, stamp] of stamps.entries()) {
+        const [entry, proof] = [entries.peek(stamp ?? 0), proofs[at]];
+        if (entry !== undefined && proof !== undefined) entry.proof = proof;
+        entries.drop(proof === undefined ? stamp : replaced[at]);
+      }
+      outcome.resolve();
+    };
+    return { changes, end };
+  }
+
+  async #lookUp(key: string, onStamp: (stamp: number) => void): Promise<Entry | undefined> {
     if (!this.#isOpen) await this.#open();
     const counters = this.#counters;
+    const layout = this.#layout;
     const { count } = counters;
     // A key's tags seldom change, so reading the last known ones usually saves a round trip.
     const known = this.entries.latest(key);
     const wasStored = typeof known?.proof === 'string';
     const tags = known?.tags ?? noTags;
-    let [stamp, versions] = await Promise.all([
-      counters.read(this.#layout.ofKey(key, count)),
-      counters.versionsOf(tags, count),
-    ]);
+    const ofKey = this.#lease?.witness([layout.head, layout.ofKey(key, count)]);
+    let witness = ofKey;
+    const readVersions = (of: readonly string[]) => {
+      witness = this.#lease?.witness(
+        of.map((tag) => layout.ofTag(tag, count)),
+        ofKey,
+      );
+      return counters.versionsOf(of, count);
+    };
+    const reads = [counters.readKey(key, count), readVersions(tags)] as const;
+    let [[stamp, leftMs = Number.POSITIVE_INFINITY], versions] = await Promise.all(reads);
+    const latestMs = this.#core.clock.wallMs() + leftMs;
+    onStamp(stamp);
     if (wasStored && stamp !== known!.stamp) this.entries.drop(known!.stamp);
-    if (stamp === 0) return undefined;
-    const entry = this.entries.use(stamp) ?? (await this.peers.fetch(stamp));
-    if (entry?.key !== key || this.#core.clock.wallMs() >= entry.expiresAtMs) return undefined;
-    if (!isSame(entry.tags, tags)) versions = await counters.versionsOf(entry.tags, count);
-    const proof = typeof entry.proof === 'string' ? entry.proof : await entry.proof;
-    return proof === `${counters.era} ${versions}` ? entry : undefined;
+    // A negative stamp is that of a load.
+    const entry =
+      this.entries.use(stamp) ?? (stamp > 0 ? await this.peers.fetch(stamp) : undefined);
+    if (entry === undefined || (entry.key !== key && entry.key !== plainKey(key))) return undefined;
+    // The writer's clock may be ahead. A load's stamp has a lifetime of its own.
+    if (stamp > 0 && latestMs < entry.expiresAtMs) entry.expiresAtMs = latestMs;
+    if (this.#core.clock.wallMs() >= entry.expiresAtMs) return undefined;
+    if (!isSame(entry.tags, tags)) versions = await readVersions(entry.tags);
+    const proof = typeof entry.proof === 'string' ? entry.proof : await proofOf(entry);
+    if (proof !== `${counters.era} ${versions}`) return undefined;
+    if (witness !== undefined && entry.key === key) this.entries.confirm(entry, witness);
+    return entry;
   }
 
   /** @returns the value's stamp, or 0 if it cannot be cached */
-  #keep({ key, tags, expiresAtMs }: Described, value: Uint8Array, proof: Entry['proof']): number {
+  #keep(about: Described, value: Uint8Array, proof: Entry['proof'], given?: number): number {
+    const { tags, expiresAtMs } = about;
     if (expiresAtMs <= this.#core.clock.wallMs()) return 0;
+    // Processes of 0.8 know no twins.
+    const key = this.#isOpen && !this.#counters.arePerKey ? plainKey(about.key) : about.key;
     const { bytesMax } = this.settings;
     const size = sizeOf({ key, tags, value });
     if (
@@ -167,7 +264,7 @@ export class CacheState {
       warnOnce(text, this.#core.logger);
       return 0;
     }
-    const stamp = this.peers.newStamp();
+    const stamp = given ?? this.peers.newStamp();
     this.entries.add({
       stamp,
       key: ownText(key),
@@ -175,6 +272,7 @@ export class CacheState {
       expiresAtMs,
       value,
       proof,
+      witness: undefined,
     });
     return stamp;
   }

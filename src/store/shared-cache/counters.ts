@@ -4,12 +4,14 @@
  * proof is: the era, the head's revision and the counters of its tags.
  *
  * Only freeing lets a tag's counter repeat a value, and it rewrites the head in the same command. So the
- * head must be read after the tags.
+ * head must be read after the tags. A key's counter repeats no value but 0.
  */
+import { wireDuration } from '../../base/check-number.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { revisionsPerRestore } from '../../member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
+import { dropCacheKeys, getCacheKey, setCacheKey } from '../../primitives/cache-keys.ts';
 import { freeCounters, freedPerCall, getCounter, setCounter } from '../../primitives/counter.ts';
 import { getKey, putKey, write } from '../../primitives/keys.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
@@ -19,6 +21,7 @@ import { writePastQuota } from '../local/past-quota.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallWindow } from './call-window.ts';
 import { countersRange, type Layout } from './layout.ts';
+import { partsOf } from './parts.ts';
 
 export interface Windows {
   readonly reads: CallWindow;
@@ -31,7 +34,20 @@ interface Head {
   readonly count: number | undefined;
 }
 
+export interface KeyWrite {
+  readonly key: string;
+  readonly stamp: number;
+  /** When its counter may be freed. Default: never. */
+  readonly ttlMs?: number | undefined;
+  /** Keys to delete with it. Ignored, like `expected`, while keys share counters. */
+  readonly aliases?: readonly string[] | undefined;
+  /** The stamp that the key must have. */
+  readonly expected?: number;
+}
+
 const listedPerPage = 4_000;
+/** Leaves most of the window to the application's writes. */
+const sweptAtOnce = 100;
 
 export class Counters {
   /** The number of counters, as of the last read. A cache that a restore lost may return with another. */
@@ -41,6 +57,9 @@ export class Counters {
   readonly #windows: Windows;
   #head: Head = { revision: 0, count: undefined };
   #unsentRead: Promise<Head> | undefined;
+  /** The reads of tags that precede `#unsentRead`. */
+  readonly #unsentTags = new Map<string, Promise<number>>();
+  #hasSwept = false;
 
   constructor(core: Core, layout: Layout, windows: Windows, count: number) {
     this.#core = core;
@@ -52,6 +71,11 @@ export class Counters {
   /** Rises with each restore from the bucket, which may have rewound the counters. */
   get era(): number {
     return Math.floor(this.#core.client.seenRevision / revisionsPerRestore);
+  }
+
+  /** Whether each key has its own counter, as far as this process knows. */
+  get arePerKey(): boolean {
+    return this.#core.executor.cluster.has('cache-keys');
   }
 
   /** Learns the number of counters, and the era. */
@@ -75,9 +99,16 @@ export class Counters {
     return (await this.#windows.reads.run(getCounter, counter)).value;
   }
 
+  async readKey(key: string, count: number): Promise<readonly [stamp: number, leftMs?: number]> {
+    if (!this.arePerKey) return [await this.read(this.#layout.ofKey(key, count))];
+    return (await this.#windows.reads.run(getCacheKey, this.#layout.addressOf(key, count))).value;
+  }
+
   /** The proof for these tags without its era. Undefined if the cache does not have `count` counters. */
   async versionsOf(tags: readonly string[], count: number): Promise<string | undefined> {
-    const ofTags = tags.map((tag) => this.read(this.#layout.ofTag(tag, count)));
+    const ofTags = tags.map((tag) =>
+      this.#unsentTags.getOrInsertComputed(this.#layout.ofTag(tag, count), (at) => this.read(at)),
+    );
     const [head, ...stamps] = await Promise.all([this.#readHead(), ...ofTags]);
     return head.count === count ? `${head.revision} ${stamps.join()}` : undefined;
   }
@@ -91,6 +122,23 @@ export class Counters {
       if (hasCode(error, 'no-space')) return false;
       throw error;
     }
+  }
+
+  /** @returns `stale` if the store is full, and has kept the old stamp */
+  async writeKey(change: KeyWrite, count: number): Promise<'done' | 'changed' | 'full' | 'stale'> {
+    const { key, stamp, ttlMs, aliases = [], expected = null } = change;
+    const layout = this.#layout;
+    if (!this.arePerKey) {
+      const slot = layout.ofKey(key, count);
+      if (await this.write(slot, stamp)) return 'done';
+      return (await this.read(slot)) === 0 ? 'full' : 'stale';
+    }
+    this.#sweepOnce();
+    const [slot, id] = layout.addressOf(key, count);
+    const others = aliases.map((alias) => layout.addressOf(alias, count));
+    const keptMs = ttlMs === undefined ? 0 : wireDuration(Math.max(1, ttlMs));
+    const args = [slot, id, stamp, keptMs, count, expected, others] as const;
+    return (await this.#windows.writes.run(setCacheKey, args)).value;
   }
 
   /** Invalidates every value, also in a full store. */
@@ -107,20 +155,44 @@ export class Counters {
     }
   }
 
-  /** Deletes the counters, if the cluster can. Each command invalidates every value again. */
+  /** Deletes the counters, if the cluster can. Deleting those of tags invalidates every value again. */
   async free(limits: Limits): Promise<void> {
-    const { client, executor } = this.#core;
+    const { executor } = this.#core;
     const { head, counterPrefix } = this.#layout;
-    const end = toBytes(`${counterPrefix}~`);
-    for (let from = counterPrefix; executor.cluster.has('freed-counters');) {
-      const request = { end, keysOnly: true, limit: listedPerPage };
-      const { kvs, more } = await client.page(rangeRequest(toBytes(from), request), limits);
-      const used = kvs.map(({ key }) => latin1(key));
-      for (let at = 0; at < used.length; at += freedPerCall) {
-        const counters = used.slice(at, at + freedPerCall);
-        await executor.run(freeCounters, { head, counters }, limits, [this.#headValue()]);
+    for (let hasMore = this.arePerKey; hasMore;)
+      hasMore = await executor.runFor('value', dropCacheKeys, counterPrefix, limits);
+    if (!executor.cluster.has('freed-counters')) return;
+    for await (const counters of this.#list(counterPrefix, freedPerCall, limits))
+      await executor.run(freeCounters, { head, counters }, limits, [this.#headValue()]);
+  }
+
+  /** Frees the counters that keys shared below the level. A mark spares those that clients of 0.8 write later. */
+  #sweepOnce(): void {
+    if (this.#hasSwept) return;
+    this.#hasSwept = true;
+    const { counterPrefix } = this.#layout;
+    const mark = `${counterPrefix}swept`;
+    const free = (slot: ByteString) =>
+      this.#windows.writes.run(setCacheKey, [slot, '0', 0, 0, this.count, null, []]);
+    void this.#core.client.persist({ action: "free a shared cache's old counters" }, async () => {
+      if ((await this.read(mark)) !== 0) return;
+      let hasFreed = false;
+      for await (const slots of this.#list(`${counterPrefix}k`, sweptAtOnce, {})) {
+        await Promise.all(slots.map(free));
+        hasFreed = true;
       }
-      if (!more) return;
+      if (hasFreed) await this.write(mark, 1);
+    });
+  }
+
+  /** The plain counters with this prefix, in groups. */
+  async *#list(prefix: ByteString, size: number, limits: Limits): AsyncGenerator<ByteString[]> {
+    const request = { end: toBytes(`${prefix}~`), keysOnly: true, limit: listedPerPage };
+    for (let from = prefix; ;) {
+      const page = await this.#core.client.page(rangeRequest(toBytes(from), request), limits);
+      const used = page.kvs.map(({ key }) => latin1(key));
+      yield* partsOf(used, size);
+      if (!page.more) return;
       from = `${used.at(-1)}\0`;
     }
   }
@@ -133,6 +205,7 @@ export class Counters {
   #readHead(): Promise<Head> {
     this.#unsentRead ??= Promise.resolve().then(async () => {
       this.#unsentRead = undefined;
+      this.#unsentTags.clear();
       const { value, blobs } = await this.#windows.reads.run(getKey, this.#layout.head);
       const revision = value?.[0] ?? 0;
       if (revision !== this.#head.revision) this.#head = { revision, count: countIn(blobs[0]) };

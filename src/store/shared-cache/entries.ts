@@ -1,17 +1,28 @@
 /** The values that this process has written or fetched, within `bytesMax`. Having one does not make it current. */
+import type { Clock } from '../../ports/clock.ts';
+import { type Expiring, ExpiryHeap } from './expiry-heap.ts';
+import type { Witness } from './read-lease.ts';
 
 export interface Entry {
   readonly stamp: number;
   readonly key: string;
   readonly tags: readonly string[];
-  /** By the writer's wall clock. */
-  readonly expiresAtMs: number;
+  /** By the writer's wall clock, or earlier if the cluster's time says so. */
+  expiresAtMs: number;
   readonly value: Uint8Array;
-  /** The versions that it is valid for. A promise until its `set()` ends, and undefined if that fails. */
-  proof: string | Promise<string | undefined>;
+  /** The versions that it is valid for. Until its `set()` has succeeded, a promise that resolves when that ends. */
+  proof: string | Promise<unknown>;
+  /** From before the last read that found it current. */
+  witness?: Witness | undefined;
 }
 
-interface Node {
+/** Undefined if the entry's `set()` fails. */
+export async function proofOf(entry: Entry): Promise<string | undefined> {
+  await entry.proof;
+  return typeof entry.proof === 'string' ? entry.proof : undefined;
+}
+
+interface Node extends Expiring {
   readonly entry: Entry;
   older: Node | undefined;
   newer: Node | undefined;
@@ -28,12 +39,15 @@ export function sizeOf({ key, tags, value }: Pick<Entry, 'key' | 'tags' | 'value
 export class Entries {
   bytes = 0;
   readonly #bytesMax: number;
+  readonly #clock: Clock;
+  #byExpiry = new ExpiryHeap<Node>();
   readonly #byStamp = new Map<number, Node>();
   readonly #byKey = new Map<string, Entry>();
   #oldest: Node | undefined;
   #newest: Node | undefined;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, clock: Clock) {
+    this.#clock = clock;
     this.#bytesMax = bytesMax;
   }
 
@@ -55,11 +69,27 @@ export class Entries {
     return node.entry;
   }
 
+  /** Notes that a read has found the entry current. */
+  confirm(entry: Entry, witness: Witness): void {
+    entry.witness = witness;
+    if (this.peek(entry.stamp) === entry) this.#byKey.set(entry.key, entry);
+  }
+
+  /** Makes an entry that is being replaced the first to be evicted. */
+  retire(stamp: number): void {
+    const node = this.#byStamp.get(stamp)!;
+    this.#byExpiry.delete(node);
+    node.expiresAtMs = Number.NEGATIVE_INFINITY;
+    this.#byExpiry.add(node);
+  }
+
   add(entry: Entry): void {
     const size = sizeOf(entry);
     if (size > this.#bytesMax || this.#byStamp.has(entry.stamp)) return;
-    while (this.bytes + size > this.#bytesMax) this.drop(this.#oldest!.entry.stamp);
-    const node = { entry, older: undefined, newer: undefined };
+    while (this.bytes + size > this.#bytesMax) this.drop(this.#nextToEvict().entry.stamp);
+    const { expiresAtMs } = entry;
+    const node = { entry, expiresAtMs, position: 0, older: undefined, newer: undefined };
+    this.#byExpiry.add(node);
     this.#byStamp.set(entry.stamp, node);
     this.#byKey.set(entry.key, entry);
     this.#append(node);
@@ -71,6 +101,7 @@ export class Entries {
     if (node === undefined) return;
     const { entry } = node;
     this.#unlink(node);
+    this.#byExpiry.delete(node);
     this.#byStamp.delete(entry.stamp);
     if (this.#byKey.get(entry.key) === entry) this.#byKey.delete(entry.key);
     this.bytes -= sizeOf(entry);
@@ -79,6 +110,7 @@ export class Entries {
   clear(): void {
     this.#byStamp.clear();
     this.#byKey.clear();
+    this.#byExpiry = new ExpiryHeap();
     this.#oldest = undefined;
     this.#newest = undefined;
     this.bytes = 0;
@@ -89,6 +121,11 @@ export class Entries {
     const stamps: number[] = [];
     for (let node = this.#newest; node; node = node.older) stamps.push(node.entry.stamp);
     return stamps;
+  }
+
+  #nextToEvict(): Node {
+    const first = this.#byExpiry.first!;
+    return first.expiresAtMs <= this.#clock.wallMs() ? first : this.#oldest!;
   }
 
   #unlink({ older, newer }: Node): void {

@@ -1,5 +1,6 @@
 /** Where a shared cache keeps what. All of it is a format: processes that disagree would miss each other's deletes. */
 import { QuorateError } from '../../base/errors.ts';
+import { textHash, wideTextHash } from '../../base/text-hash.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { cacheHeadPrefix, counterPrefix, internalMark } from '../../primitives/record-keys.ts';
 import { wireName } from '../backends/key-layout.ts';
@@ -11,6 +12,11 @@ const nameLengthMax = 256;
 /** A stamp names one `set()` for ever: it is a writer's number, followed by a serial number. */
 export const serialsPerWriter = 2 ** 22;
 export const writerOf = (stamp: number): number => Math.floor(stamp / serialsPerWriter);
+
+/** Ends a key that has its own counter, but the slot of the key without it, so that 0.8's writes of that key remove it. */
+export const twinMark = '\0\udc00';
+export const plainKey = (key: string): string =>
+  key.endsWith(twinMark) ? key.slice(0, -twinMark.length) : key;
 
 export class Layout {
   /** The key that holds the number of counters. Each revision of it invalidates every value. */
@@ -29,23 +35,20 @@ export class Layout {
     this.counterPrefix = counterPrefix + this.channel;
   }
 
+  /** The key's slot. Below the level of 0.9, the keys of a slot share one counter. */
   ofKey(key: string, counters: number): ByteString {
-    return `${this.counterPrefix}k${(hashOf(key) % (counters - tagCounters(counters))).toString(36)}`;
+    return `${this.counterPrefix}k${(textHash(plainKey(key)) % (counters - tagCounters(counters))).toString(36)}`;
+  }
+
+  /** Names the key's own counter. */
+  addressOf(key: string, counters: number): readonly [slot: ByteString, id: string] {
+    return [this.ofKey(key, counters), wideTextHash(key)];
   }
 
   ofTag(tag: string, counters: number): ByteString {
-    return `${this.counterPrefix}t${(hashOf(tag) % tagCounters(counters)).toString(36)}`;
+    return `${this.counterPrefix}t${(textHash(tag) % tagCounters(counters)).toString(36)}`;
   }
 }
 
 /** Tags have their own, or setting one key could invalidate a whole tag. */
 const tagCounters = (counters: number): number => counters >> 3;
-
-/** FNV-1a over UTF-16 code units, with a final mix so that the low bits depend on all of them. */
-function hashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
-}

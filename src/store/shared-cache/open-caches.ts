@@ -9,7 +9,7 @@ import { perStore } from '../runtime/per-store.ts';
 import { type CacheSettings, CacheState } from './cache-state.ts';
 import { CallWindow } from './call-window.ts';
 
-type Given = { readonly [Name in keyof CacheSettings]: number | undefined };
+type Given = { readonly [Name in keyof CacheSettings]?: CacheSettings[Name] | undefined };
 
 const waitMsDefault = 250;
 const openOf = perStore((core) => ({
@@ -20,10 +20,15 @@ const openOf = perStore((core) => ({
 /** @throws QuorateError `invalid-config` if the cache is open with other settings */
 export function openCache(core: Core, name: string, given: Given): CacheState {
   const open = openOf(core);
-  const { bytesMax = bytesMaxDefault, waitMs = waitMsDefault, counters } = given;
+  const {
+    bytesMax = bytesMaxDefault,
+    waitMs = waitMsDefault,
+    counters,
+    readLeases = false,
+  } = given;
   const cache =
     open.caches.get(name) ??
-    new CacheState(core, name, { bytesMax, waitMs, counters }, open.windows);
+    new CacheState(core, name, { bytesMax, waitMs, counters, readLeases }, open.windows);
   open.caches.set(name, cache);
   const names = Object.keys(given) as (keyof Given)[];
   if (names.every((each) => [undefined, cache.settings[each]].includes(given[each]))) return cache;

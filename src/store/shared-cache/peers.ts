@@ -7,7 +7,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Core } from '../runtime/core.ts';
-import { type Entries, type Entry, sizeOf } from './entries.ts';
+import { type Entries, type Entry, proofOf, sizeOf } from './entries.ts';
 import { serialsPerWriter, writerOf } from './layout.ts';
 import { everyone, Mailbox, type Message, waitForPeer } from './mailbox.ts';
 import { Roster } from './roster.ts';
@@ -129,10 +129,13 @@ export class Peers {
     };
     this.#fetches.set(stamp, { entry, to, end });
     this.fetches++;
+    const route = this.#routes.get(writerOf(stamp));
     void this.mailbox.send(to, { type: 'ask', stamp });
     void waitForPeer(this.#core, this.#waitMs, ended).then(() => {
       if (ended.aborted) return;
-      this.#setRoute(writerOf(stamp), 'silent');
+      // Each answer renews the route. A writer that has answered others meanwhile is only busy.
+      const latest = this.#routes.get(writerOf(stamp));
+      if (typeof latest !== 'object' || latest === route) this.#setRoute(writerOf(stamp), 'silent');
       end(undefined);
     });
     return entry;
@@ -212,7 +215,7 @@ export class Peers {
 
   /** The entry, once its `set()` has succeeded, unless it has expired. */
   async #liveEntry(entry: Entry | undefined): Promise<Entry | undefined> {
-    const proof = await entry?.proof;
+    const proof = entry && (await proofOf(entry));
     const isLive = proof !== undefined && this.#core.clock.wallMs() < entry!.expiresAtMs;
     return isLive ? { ...entry!, proof } : undefined;
   }

@@ -4,11 +4,12 @@ import { checkInteger, checkNumber, durationMsMax } from '../../base/check-numbe
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readNumber, readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
+import { aborted } from '../backends/calls/deadline.ts';
 import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Invalidation } from '../local/cache.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
-import type { CacheState } from './cache-state.ts';
+import { type CacheState, deletion } from './cache-state.ts';
 import { countersRange } from './layout.ts';
 import { openCache } from './open-caches.ts';
 
@@ -19,10 +20,15 @@ export interface SharedCacheOptions {
   /** How long `get()` waits for the cluster and the value's writer before it misses. Default 250. */
   readonly waitMs?: number | undefined;
   /**
-   * How many counters the keys and tags share, from 8 to 2^24. Keys with the same counter evict each other.
+   * The most keys that the cache holds, from 8 to 2^24. Beyond that, expired keys go first, and then the oldest.
    * Only the process that creates the cache sets it. Default 2^18.
    */
   readonly counters?: number | undefined;
+  /**
+   * Serves repeated gets without a round trip, under a lease of 200 ms that writers wait for. It trusts clocks: a
+   * pause of the machine that stops both of them can serve an old value for one lease. Default false.
+   */
+  readonly readLeases?: boolean | undefined;
 }
 
 /** Options of a shared cache's `set()`. */
@@ -33,11 +39,40 @@ export interface SharedCacheSetOptions extends CallOptions {
   readonly tags?: readonly string[] | undefined;
 }
 
+/** Options of a shared cache's `getOrSet()`. */
+export interface SharedCacheLoadOptions {
+  /** How long the loaded value is returned. Default: until it is evicted. */
+  readonly ttlMs?: number | undefined;
+  /** Invalidating any of these removes the loaded value. Default: none. */
+  readonly tags?: readonly string[] | undefined;
+  /** Ends this call's wait with code `aborted`. Default: none. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** An entry for a shared cache's `setMany()`. */
+export interface SharedCacheEntry<Value> {
+  /** Its key in the cache. */
+  readonly key: string;
+  /** What a `get()` of the key returns. */
+  readonly value: Value;
+  /** As for `set()`. Default: the call's. */
+  readonly ttlMs?: number | undefined;
+  /** As for `set()`. Default: the call's. */
+  readonly tags?: readonly string[] | undefined;
+}
+
 const optionNames: NamesOf<SharedCacheOptions> = {
   bytesMax: 'number',
   waitMs: 'number',
   counters: 'number',
+  readLeases: 'boolean',
 };
+const loadOptionNames: NamesOf<SharedCacheLoadOptions> = {
+  ttlMs: readNumber,
+  tags: 'list',
+  signal: 'signal',
+};
+const entryNames = { key: true, value: true, ttlMs: readNumber, tags: 'list' };
 const setOptionNames: NamesOf<SharedCacheSetOptions> = {
   ...callOptionNames,
   ttlMs: readNumber,
@@ -52,6 +87,7 @@ export class SharedCache<Value, Given = Value> {
   readonly #core: Core;
   readonly #format: Format<Value, Given>;
   readonly #state: CacheState;
+  #aliasesOf: ((key: string) => string[]) | undefined;
 
   /** Use `Store.sharedCache`. */
   constructor(
@@ -61,14 +97,14 @@ export class SharedCache<Value, Given = Value> {
     options: SharedCacheOptions,
   ) {
     options = readOptions(options, optionNames);
-    const { bytesMax, waitMs, counters } = options;
+    const { bytesMax, waitMs, counters, readLeases } = options;
     checkInteger('bytesMax', bytesMax, 1);
     checkNumber('waitMs', waitMs, { min: 1, max: durationMsMax });
     checkInteger('counters', counters, countersRange.min, countersRange.max);
     this.name = name;
     this.#core = core;
     this.#format = formatOf(format);
-    this.#state = openCache(core, name, { bytesMax, waitMs, counters });
+    this.#state = openCache(core, name, { bytesMax, waitMs, counters, readLeases });
   }
 
   /**
@@ -79,7 +115,58 @@ export class SharedCache<Value, Given = Value> {
    */
   async get(key: string): Promise<Value | undefined> {
     checkKey(key);
-    return this.#state.get(key, this.#decode);
+    const leased = this.#state.leased(key);
+    const value = await (leased ? this.#decode(leased) : this.#read(key));
+    return this.#counted(value);
+  }
+
+  /**
+   * Like `get()`, for any number of keys. It stops waiting after twice `waitMs` without a response.
+   *
+   * @returns the values in the order of the keys
+   * @throws QuorateError `native-store-required` on plain etcd
+   */
+  async getMany(keys: readonly string[]): Promise<(Value | undefined)[]> {
+    const values = await this.#state.read(textsOf('keys', listOf('keys', keys)), this.#decode);
+    return values.map((value) => this.#counted(value));
+  }
+
+  /**
+   * Returns the cached value, or calls `load` and caches its result, unless that is `undefined` or the key or
+   * a tag was written meanwhile. A process's callers share a load, but never one that began before an
+   * acknowledged write. In an outage, it loads after `waitMs`, and stores nothing.
+   *
+   * @param load its signal fires when all its callers have aborted, or the store has closed
+   * @throws the loader's error, or QuorateError `aborted`, `closing`, `unsupported-value`, `invalid-input`,
+   *   `native-store-required`
+   */
+  async getOrSet(
+    key: string,
+    load: (context: { readonly signal: AbortSignal }) => Given | Promise<Given>,
+    options: SharedCacheLoadOptions = noOptions,
+  ): Promise<Value> {
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
+    if (typeof options === 'string') throw wrongType('options', options, 'an object');
+    options = readOptions(options, loadOptionNames);
+    checkKey(key);
+    if (typeof load !== 'function') throw wrongType('the loader', load, 'a function');
+    const { signal } = options;
+    const lifetime = lifetimeOf(options);
+    if (signal?.aborted) throw aborted(signal.reason);
+    const leased = this.#state.leased(key);
+    const hit = leased && (await this.#decode(leased));
+    if (hit !== undefined) return this.#counted(hit);
+    const found = await this.#state.loads.getOrLoad({
+      ...{ key, signal, ...lifetime },
+      get: (onStamp) => this.#read(key, onStamp),
+      load: async (signal) => {
+        const value = await load({ signal });
+        return value === undefined ? undefined : encodeValue(this.#format, value);
+      },
+    });
+    this.#counted(found.hit);
+    // The error of a failed decoding must not name the key.
+    return (found.loaded ? decoded(this.#format, '', found.loaded) : found.hit) as Value;
   }
 
   /**
@@ -93,12 +180,28 @@ export class SharedCache<Value, Given = Value> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     if (typeof options === 'string') throw wrongType('options', options, 'an object');
     options = readOptions(options, setOptionNames);
-    checkKey(key);
-    const { ttlMs = durationMsMax } = options;
-    checkNumber('ttlMs', ttlMs, { min: Number.NEGATIVE_INFINITY });
-    const tags = [...new Set(textsOf('tags', options.tags))];
-    const expiresAtMs = this.#core.clock.wallMs() + Math.min(ttlMs, durationMsMax);
-    return this.#state.set({ key, tags, expiresAtMs }, encodeValue(this.#format, value), options);
+    return this.#write([{ key, value, ttlMs: options.ttlMs, tags: options.tags }], options);
+  }
+
+  /**
+   * Like `set()`, for any number of values. They apply in order, but not atomically.
+   *
+   * @param options `ttlMs` and `tags` are the entries' defaults. `timeoutMs` limits each 250 entries.
+   * @throws QuorateError like {@link SharedCache.set}
+   */
+  async setMany(
+    entries: readonly SharedCacheEntry<Given>[],
+    options: SharedCacheSetOptions = noOptions,
+  ): Promise<void> {
+    if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
+    if (typeof options === 'string') throw wrongType('options', options, 'an object');
+    options = readOptions(options, setOptionNames);
+    const checked = Array.from(listOf('entries', entries), (entry) => {
+      if (typeof entry !== 'object') throw wrongType('an entry', entry, '{ key, value }');
+      const { key, value, ttlMs, tags } = readOptions(entry, entryNames);
+      return { key, value, ttlMs: ttlMs ?? options.ttlMs, tags: tags ?? options.tags };
+    });
+    return this.#write(checked, options);
   }
 
   /** Removes the key's value from all processes. @throws QuorateError like {@link SharedCache.set} */
@@ -106,7 +209,7 @@ export class SharedCache<Value, Given = Value> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     options = readOptions(options, callOptionNames);
     checkKey(key);
-    return this.#state.delete(key, options);
+    return this.#state.write([deletion(key)], options);
   }
 
   /** Removes values by key or tag from all processes. @throws QuorateError like {@link SharedCache.set} */
@@ -118,7 +221,7 @@ export class SharedCache<Value, Given = Value> {
     options = readOptions(options, callOptionNames);
     const keys = textsOf('keys', which.keys);
     const tags = textsOf('tags', which.tags);
-    if (keys.length + tags.length > 0) await this.#state.invalidate(keys, tags, options);
+    await this.#state.invalidate(keys, tags, options);
   }
 
   /**
@@ -134,17 +237,51 @@ export class SharedCache<Value, Given = Value> {
     return this.#state.clear(options);
   }
 
-  /** @internal Like `delete()`, and returns the value that a `get()` found just before. */
-  async take(key: string, options: CallOptions): Promise<Value | undefined> {
+  /** @internal Deletes keys with their aliases, and returns the values that a `getMany()` found just before. */
+  async take(keys: readonly string[], options: CallOptions): Promise<(Value | undefined)[]> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
-    const found = this.get(key);
-    await this.#state.delete(key, options, found);
+    const found = this.getMany(keys);
+    const items = keys.map((key) => ({ ...deletion(key, found), aliases: this.#aliasesOf?.(key) }));
+    await this.#state.write(items, options);
     return found;
   }
 
-  /** @internal For adapters, which store values of their own. */
-  withFormat<Other>(format: Format<Other>): SharedCache<Other> {
-    return new SharedCache(this.#core, this.name, format, {});
+  /**
+   * @internal For adapters, which store values of their own.
+   * @param aliasesOf the keys that a write of a key deletes
+   */
+  withFormat<Other>(
+    format: Format<Other>,
+    aliasesOf?: (key: string) => string[],
+  ): SharedCache<Other> {
+    const cache = new SharedCache(this.#core, this.name, format, {});
+    cache.#aliasesOf = aliasesOf;
+    return cache;
+  }
+
+  async #read(key: string, onStamp?: (stamp: number) => void): Promise<Value | undefined> {
+    return (await this.#state.read([key], this.#decode, onStamp))[0];
+  }
+
+  #counted<Found>(value: Found): Found {
+    if (value === undefined) this.#state.misses++;
+    else this.#state.hits++;
+    return value;
+  }
+
+  /** Invalid input throws before anything is written. */
+  #write(entries: readonly SharedCacheEntry<Given>[], options: CallOptions): Promise<void> {
+    const nowMs = this.#core.clock.wallMs();
+    const items = entries.map((entry) => {
+      const { key } = entry;
+      checkKey(key);
+      const { ttlMs, tags } = lifetimeOf(entry);
+      const value = encodeValue(this.#format, entry.value);
+      // A later entry may throw, and then that error is the call's.
+      if (!ArrayBuffer.isView(value)) value.catch(() => {});
+      return { key, aliases: this.#aliasesOf?.(key), tags, expiresAtMs: nowMs + ttlMs, value };
+    });
+    return this.#state.write(items, options);
   }
 
   /** The error is not logged, because it may quote the value. */
@@ -160,10 +297,19 @@ function checkKey(key: unknown): void {
   if (typeof key !== 'string') throw wrongType('the key', key, 'a string');
 }
 
+function lifetimeOf({ ttlMs = durationMsMax, tags }: SharedCacheLoadOptions) {
+  checkNumber('ttlMs', ttlMs, { min: Number.NEGATIVE_INFINITY });
+  return { ttlMs: Math.min(ttlMs, durationMsMax), tags: [...new Set(textsOf('tags', tags))] };
+}
+
+function listOf<Item>(name: string, given: readonly Item[]): readonly Item[] {
+  if (!Array.isArray(given)) throw wrongType(name, given, 'a list');
+  return given;
+}
+
 /** Returns a copy, which the caller cannot change while its write waits. */
 function textsOf(name: string, given: readonly string[] | undefined): string[] {
-  if (!Array.isArray(given ?? [])) throw wrongType(name, given, 'a list');
-  return Array.from(given ?? [], (each) => {
+  return Array.from(listOf(name, given ?? []), (each) => {
     if (typeof each !== 'string') throw wrongType(`one of the ${name}`, each, 'a string');
     return each;
   });

@@ -3,6 +3,7 @@
  * may have left the old value in place, the cache is cleared instead, as often as it takes.
  */
 
+import { durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import { Deadline, type Limits } from '../backends/calls/deadline.ts';
@@ -10,15 +11,30 @@ import { hasCode, withOutcome } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Counters } from './counters.ts';
 import type { Layout } from './layout.ts';
+import { partSize, partsOf } from './parts.ts';
 import { WriteOrder } from './write-order.ts';
 
-/** In counters that they write or read. */
+/** Each tag of a value counts as one more, and a part of a batch like its first value. */
 export const pendingWritesMax = 10_000;
 /** Each clear in a full store takes from the margin that lets queues finish their work. */
 const fullPauseMs = 100;
+/** Of one batch. */
+const partsInFlight = 2;
 const lastingFailures = ['access-denied', 'native-store-required', 'closing'] as const;
 const isLasting = (error: unknown): boolean => lastingFailures.some((code) => hasCode(error, code));
 const ignore = (): void => {};
+
+export interface Change {
+  readonly key: string;
+  readonly aliases?: readonly string[] | undefined;
+  readonly tags: readonly string[];
+  readonly expiresAtMs: number;
+  /** 0 deletes the key, and undefined writes nothing. */
+  readonly stamp: number | Promise<number | undefined>;
+}
+
+/** Gets the proofs of a part's values; undefined for one that was not stored. */
+type OnEnd = (part: number, proofs: readonly (string | undefined)[]) => void;
 
 interface Write {
   readonly weight: number;
@@ -51,71 +67,97 @@ export class Writes {
     this.#order = new WriteOrder(init.core);
   }
 
-  /**
-   * @param stamp resolves to 0 to delete the key, and to undefined to write nothing
-   * @param onStored gets the value's proof, unless the value was not stored
-   */
-  set(
-    { key, tags }: { readonly key: string; readonly tags: readonly string[] },
-    stamp: Promise<number | undefined>,
-    limits: Limits,
-    onStored: (proof: string) => void,
-  ): Promise<void> {
-    const { counters, layout } = this.#init;
-    let known: number | undefined;
-    const prepare = async (): Promise<void> => {
-      known = await stamp;
-      await this.#order.invalidations;
-    };
-    const send = async (): Promise<void> => {
-      if (known === undefined) return;
-      const { count, era } = counters;
-      const counter = layout.ofKey(key, count);
-      const written = counters.write(counter, known);
-      const read = counters.versionsOf(tags, count);
-      this.#order.noteTagRead(read);
-      const [isWritten, versions] = await Promise.all([written, read]);
-      if (versions === undefined) await this.#clearSoon();
-      else if (isWritten) onStored(`${era} ${versions}`);
-      else if ((await counters.read(counter)) !== 0) await this.#clearSoon();
-    };
-    return this.#enqueue({ weight: 1 + tags.length, prepare, send }, limits);
+  /** The parts take their places among the writes at once, and `limits` applies to each. */
+  async set(parts: readonly (readonly Change[])[], limits: Limits, onEnd: OnEnd): Promise<void> {
+    const sent: Promise<unknown>[] = [];
+    const writes = parts.map((changes, at): Write => {
+      let stamps: (number | undefined)[];
+      const prepare = async (): Promise<void> => {
+        stamps = await Promise.all(changes.map(({ stamp }) => stamp));
+        await sent[at - partsInFlight];
+        await this.#order.invalidations;
+      };
+      const send = (): Promise<void> => {
+        const outcome = this.#send(changes, stamps).then((proofs) => onEnd(at, proofs));
+        sent[at] = outcome.catch(ignore);
+        return outcome;
+      };
+      return { weight: 1 + changes[0]!.tags.length, prepare, send };
+    });
+    await this.#enqueue(writes, limits);
   }
 
-  invalidate(keys: readonly string[], tags: readonly string[], stamp: number, limits: Limits) {
+  invalidate(tags: readonly string[], stamp: number, limits: Limits): Promise<void> {
     const { counters, layout } = this.#init;
-    const write = async (): Promise<void> => {
-      const { count } = counters;
-      const [versions, ...areWritten] = await Promise.all([
-        counters.versionsOf([], count),
-        ...keys.map((key) => counters.write(layout.ofKey(key, count), 0)),
-        ...tags.map((tag) => counters.write(layout.ofTag(tag, count), stamp)),
-      ]);
-      if (versions === undefined || areWritten.includes(false)) await this.#clearSoon();
-    };
-    return this.#enqueue(this.#invalidation(keys.length + tags.length, write), limits);
+    let previous: Promise<unknown> | undefined;
+    const writes = partsOf(tags, partSize).map((part): Write => {
+      const write = async (): Promise<void> => {
+        const { count } = counters;
+        const [versions, ...areWritten] = await Promise.all([
+          counters.versionsOf([], count),
+          ...part.map((tag) => counters.write(layout.ofTag(tag, count), stamp)),
+        ]);
+        if (versions === undefined || areWritten.includes(false)) await this.#clearSoon();
+      };
+      const { prepare, send } = this.#invalidation(write);
+      return {
+        weight: 1,
+        prepare: () => Promise.allSettled([previous]).then(prepare),
+        send: () => (previous = send()),
+      };
+    });
+    return this.#enqueue(writes, limits);
   }
 
   clear(limits: Limits): Promise<void> {
-    const write = () => this.#init.counters.rewriteHead();
-    return this.#enqueue(this.#invalidation(1, write), limits);
+    return this.#enqueue([this.#invalidation(() => this.#init.counters.rewriteHead())], limits);
   }
 
-  #invalidation(weight: number, write: () => Promise<unknown>): Write {
+  /** @returns the proof of each value that was stored */
+  async #send(changes: readonly Change[], stamps: readonly (number | undefined)[]) {
+    const { core, counters } = this.#init;
+    const { count, era } = counters;
+    const nowMs = core.clock.wallMs();
+    const written = changes.map(({ key, aliases, expiresAtMs }, at) => {
+      const [stamp, ttlMs] = [stamps[at], ttlOf(expiresAtMs, nowMs)];
+      return stamp === undefined
+        ? undefined
+        : counters.writeKey({ key, aliases, stamp, ttlMs }, count);
+    });
+    const read = Promise.all(changes.map(({ tags }) => counters.versionsOf(tags, count)));
+    this.#order.noteTagRead(read);
+    const [outcomes, versions] = await Promise.all([Promise.all(written), read]);
+    if (versions.includes(undefined) || outcomes.includes('stale')) await this.#clearSoon();
+    else if (outcomes.includes('full')) this.#reportFull();
+    return versions.map((each, at) =>
+      outcomes[at] === 'done' ? each && `${era} ${each}` : undefined,
+    );
+  }
+
+  #invalidation(write: () => Promise<unknown>): Write {
     return {
-      weight,
+      weight: 1,
       prepare: () => this.#order.tagReads,
       send: () => this.#order.noteInvalidation(write()),
     };
   }
 
-  async #enqueue(write: Write, { signal, timeoutMs }: Limits): Promise<void> {
+  async #enqueue(writes: readonly Write[], { signal, timeoutMs }: Limits): Promise<void> {
     const { client } = this.#init.core;
     if (this.#pending >= pendingWritesMax) return this.#rejectOverload();
-    const deadline = new Deadline(client, { signal, timeoutMs: timeoutMs ?? client.timeoutMs });
+    const limits = { signal, timeoutMs: timeoutMs ?? client.timeoutMs };
+    let deadline = new Deadline(client, limits);
     const isSent = deadline.over === undefined;
     try {
-      await (isSent ? deadline.for(this.#run(write)) : deadline.fail());
+      if (!isSent) await deadline.fail();
+      const outcomes = writes.map((write) => this.#run(write));
+      // The first failure ends the wait, and `#run` makes up for each.
+      for (const outcome of outcomes) outcome.catch(ignore);
+      for (const [at, outcome] of outcomes.entries()) {
+        if (at > 0) deadline = new Deadline(client, limits);
+        await deadline.for(outcome);
+        deadline.end();
+      }
     } catch (error) {
       if (error !== deadline.over) throw error;
       throw withOutcome(client.explain(deadline.over!, undefined), isSent);
@@ -174,7 +216,7 @@ export class Writes {
     });
     const makeSpace = async ({ isFull }: { isFull: boolean }): Promise<void> => {
       if (!isFull) return;
-      core.client.report({ action: 'write to a shared cache', fields: { name } }, storeIsFull());
+      this.#reportFull();
       await counters.free({}).catch((error: unknown) => {
         core.client.report({ action: "free a shared cache's counters", fields: { name } }, error);
       });
@@ -184,7 +226,16 @@ export class Writes {
     this.#unsentClear = this.#order.noteInvalidation(cleared);
     return cleared;
   }
+
+  #reportFull(): void {
+    const { core, name } = this.#init;
+    const text = 'the store is full, so the cache drops values and stores none: free some space';
+    const task = { action: 'write to a shared cache', fields: { name } };
+    core.client.report(task, new QuorateError('no-space', text));
+  }
 }
 
-const storeIsFull = (): QuorateError =>
-  new QuorateError('no-space', 'the store is full, so the cache was cleared: free some space');
+/** Undefined for a value that never expires, whose time is only a stand-in. */
+export function ttlOf(expiresAtMs: number, nowMs: number): number | undefined {
+  return expiresAtMs - nowMs > durationMsMax / 2 ? undefined : expiresAtMs - nowMs;
+}

@@ -1,39 +1,16 @@
 /** The rules of level 0.9, in a simulated cluster that begins on the code of release 0.8. */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import * as current from '../../../src/index.ts';
 import { defaultRetention } from '../../../src/primitives/queue/queue-state.ts';
-import { json, QuorateError, type Store } from '../../../src/store.ts';
+import { json, type Store } from '../../../src/store.ts';
 import { releasedCheckout } from '../../compat/released.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { numbers } from '../../store/support/rig.ts';
-import {
-  type Build,
-  ClusterWorld,
-  type Replica,
-  type ReplicaOptions,
-} from '../rigs/cluster-world.ts';
+import { ClusterWorld, type Replica, type ReplicaOptions } from '../rigs/cluster-world.ts';
+import { releasedBuild } from '../rigs/released-build.ts';
 
 const options = { sessionTtlMs: 2_000, cluster: { recover: 'auto', leaseMs: 3_000 } } as const;
 const mailsToSend = 3_000;
-
-async function releasedBuild(checkout: string): Promise<Build> {
-  const load = (file: string) => import(pathToFileURL(`${checkout}/dist/src/${file}.js`).href);
-  // The simulated disk and network throw the errors of this build.
-  const { QuorateError: Released } = await load('base/errors');
-  const isError = (error: object) =>
-    [Released, QuorateError].some(({ prototype }) =>
-      Object.prototype.isPrototypeOf.call(prototype, error),
-    );
-  Object.defineProperty(Released, Symbol.hasInstance, { value: isError, configurable: true });
-  onTestFinished(() => void Reflect.deleteProperty(Released, Symbol.hasInstance));
-  // The entry point, which is a bundle of its own, would set this.
-  const { lockScopes } = await load('store/runtime/lock-scopes');
-  lockScopes.storage = new AsyncLocalStorage();
-  const files = ['store/open', 'store/open-options', 'machine/definition', 'machine/parts'];
-  return Object.assign({}, ...(await Promise.all(files.map(load))));
-}
 
 /** Release 0.8 ignores the `prefix`. */
 const catalogOf = ({ machine, orderedMap }: typeof current) =>

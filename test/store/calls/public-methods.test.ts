@@ -160,11 +160,13 @@ const classes = {
     effects: {
       set: (cache) => cache.set('a', 1),
       delete: (cache) => cache.delete('a'),
-      take: (cache) => cache.take('a', {}),
+      take: (cache) => cache.take(['a'], {}),
+      setMany: (cache) => cache.setMany([{ key: 'a', value: 1 }]),
+      getOrSet: (cache) => cache.getOrSet('a', () => 1),
       invalidate: (cache) => cache.invalidate({ tags: ['a'] }),
       clear: (cache) => cache.clear(),
     },
-    reads: { get: (cache) => cache.get('a') },
+    reads: { get: (cache) => cache.get('a'), getMany: (cache) => cache.getMany(['a']) },
     exempt: ['withFormat'],
   }),
   Channel: methods({

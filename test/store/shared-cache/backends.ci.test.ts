@@ -2,10 +2,20 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { Keyv } from 'keyv-5';
 import { expect, it, onTestFinished } from 'vitest';
+import { KeyvStorage } from '../../../src/keyv.ts';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { rangeRequest } from '../../../src/server.ts';
-import { connectStore, openStore, type Store, text } from '../../../src/store.ts';
+import {
+  connectStore,
+  memoryStore,
+  openStore,
+  type SharedCache,
+  type Store,
+  text,
+} from '../../../src/store.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { patienceMs, patientStore } from '../../processes/waiting.ts';
 import { rejects } from '../support/rig.ts';
@@ -70,4 +80,41 @@ it('stores that share a directory share the cache', async () => {
     rmSync(dataDir, { recursive: true, force: true });
   });
   await expectSharing(owner, guest);
+});
+
+it('a member on a worker thread serves hits under a lease, which a guest cannot hold', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-shared-cache-'));
+  const open = () => openStore({ ...patientStore, dataDir, share: true, thread: true, logger });
+  const [owner, guest] = [await open(), await open()];
+  onTestFinished(async () => {
+    await Promise.all([guest.close(), owner.close()]);
+    rmSync(dataDir, { recursive: true, force: true });
+  });
+  const [leased, plain] = [owner, guest].map((store) =>
+    store.sharedCache<number>('c', undefined, { waitMs: patienceMs, readLeases: true }),
+  ) as [SharedCache<number>, SharedCache<number>];
+  const isLocal = (cache: SharedCache<number>) =>
+    Promise.race([cache.get('a').then(() => true), setImmediate(false)]);
+  for (let value = 0; value < 5; value++) {
+    await plain.set('a', value);
+    expect([await leased.get('a'), await plain.get('a')]).toEqual([value, value]);
+    while (!(await isLocal(leased)));
+  }
+  expect(await isLocal(plain)).toBe(false);
+});
+
+it('a batch of 50,000 entries works, also through Keyv', async () => {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  const cache = store.sharedCache('c', text, { bytesMax: 2 ** 26 });
+  const keyv = new Keyv({ store: new KeyvStorage(store, { cache }) });
+  const keys = Array.from({ length: 50_000 }, (_, at) => `product/${at}`);
+  await cache.set('earlier', 'kept');
+  await keyv.setMany(keys.map((key) => ({ key, value: key })));
+  expect((await keyv.getMany(keys)).filter((value, at) => value !== keys[at])).toEqual([]);
+  await keyv.deleteMany(keys.slice(0, 11_000));
+  expect([await keyv.getMany(keys.slice(10_999, 11_001)), await cache.get('earlier')]).toEqual([
+    [undefined, 'product/11000'],
+    'kept',
+  ]);
 });

@@ -1,8 +1,13 @@
 /** Replicas of a simulated cluster use one shared cache at random, while faults happen. */
-import { QuorateError } from '../../../src/base/errors.ts';
+import { partsOf } from '../../../src/store/backends/embedded/clustered.ts';
 import { text } from '../../../src/store/keys/formats.ts';
 import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
-import { ClusterWorld, type Replica } from '../../cluster/rigs/cluster-world.ts';
+import {
+  type Build,
+  ClusterWorld,
+  type Replica,
+  type ReplicaOptions,
+} from '../../cluster/rigs/cluster-world.ts';
 import { type Call, History } from './history.ts';
 
 export const faultKinds = [
@@ -13,25 +18,47 @@ export const faultKinds = [
   'partition',
   'recovery',
   'restore',
+  'killed leader',
+  'cut-off leader',
+  'cut-off reader',
+  'handover',
+  'pause',
+  'takeover',
 ] as const;
-export type FaultKind = (typeof faultKinds)[number];
+/** `upgrade` replaces every member by one of this build, and ends the rollback window. */
+export type FaultKind = (typeof faultKinds)[number] | 'upgrade';
 
-const options = { cluster: { recover: 'auto' } } as const;
-/** Few counters, so that keys collide. */
-const settings = { counters: 16, waitMs: 250, bytesMax: 400_000 };
+export interface WorldOptions {
+  readonly readLeases?: boolean;
+  /** Whether the clocks' rates differ by up to 9%. */
+  readonly drifts?: boolean;
+  /** The release that the members start with, and that one client keeps. */
+  readonly released?: Build;
+}
+
+const current = { cluster: { recover: 'auto' } } as const;
+/** Few counters, so that keys collide and are freed. */
+const settings = { counters: 8, waitMs: 250, bytesMax: 400_000 };
 const keys = [...'abcdef'];
 const tagSets = [[], [], ['x'], ['x', 'y']];
 
 export class CacheWorld {
   readonly cluster: ClusterWorld;
   readonly history = new History();
+  /** The gets that a lease has served. */
+  leasedHits = 0;
+  readonly #options: WorldOptions;
+  #replicaOptions: ReplicaOptions;
   readonly #broken: Record<string, string> = {};
   readonly #below: (count: number) => number;
+  readonly #paused = new Set<Replica>();
   #lossPercent = 0;
   #isQuiet = false;
   #values = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, options: WorldOptions = {}) {
+    this.#options = options;
+    this.#replicaOptions = options.released ? { ...current, build: options.released } : current;
     this.cluster = new ClusterWorld(seed);
     const random = this.cluster.world.randomFor('cache calls');
     this.#below = (count) => random.below(count);
@@ -40,15 +67,18 @@ export class CacheWorld {
   /** @returns the broken promises */
   async run(faults: readonly FaultKind[], size = 3): Promise<Record<string, string>> {
     const { cluster } = this;
-    await cluster.scaleUp(size, options);
-    await cluster.until(() => cluster.voters.length === 3);
+    const { released: build } = this.#options;
+    await cluster.scaleUp(size, this.#replicaOptions);
+    await cluster.until(() => cluster.voters.length === Math.min(size, 3));
+    if (build) await cluster.scaleUp(1, { build, cluster: { ...current.cluster, role: 'client' } });
+    const total = cluster.running.length;
     cluster.onReady = (replica) => this.#serve(replica);
     for (const replica of cluster.running) this.#serve(replica);
     await cluster.pass(2_000);
     for (const kind of faults) {
       await this.#inject(kind);
-      const missing = size - cluster.running.length;
-      const started = Array.from({ length: missing }, () => cluster.start(options).opened);
+      const missing = total - cluster.running.length;
+      const started = Array.from({ length: missing }, () => this.#start());
       await cluster.run(Promise.all(started), 300_000);
       const reads = cluster.running.map(({ store }) => store!.get('k', { timeoutMs: 120_000 }));
       await cluster.run(Promise.all(reads), 130_000);
@@ -74,7 +104,10 @@ export class CacheWorld {
       await this.#getEverywhere('last');
       await cluster.pass(100);
       await this.#getEverywhere('last');
-      const gets = this.history.calls.slice(-cluster.running.length);
+      // At the level, a client of 0.8 does not see the values of newer ones.
+      const gets = this.history.calls
+        .slice(-cluster.running.length)
+        .filter(({ process }) => writer.options.build || !(process as Replica).options.build);
       if (gets.some(({ value }) => value === undefined)) this.#broken['hits resume'] = writer.name;
     }
   }
@@ -85,13 +118,20 @@ export class CacheWorld {
     const victim = this.#pick(running);
     if (kind === 'crash') return cluster.kill(victim, this.#pick(['lost', 'kept'] as const));
     if (kind === 'recovery' || kind === 'restore') return this.#loseWrites(kind);
-    if (kind === 'deploy') {
-      for (const old of running.slice(0, 3)) {
-        await cluster.run(cluster.start(options).opened);
+    if (kind === 'upgrade')
+      this.#replicaOptions = { cluster: { ...current.cluster, rollbackWindowMs: 0 } };
+    if (kind === 'deploy' || kind === 'upgrade') {
+      for (const old of running.filter(({ member }) => member).slice(0, 3)) {
+        await cluster.run(this.#start());
         await cluster.run(cluster.stop(old));
       }
+      if (kind === 'upgrade')
+        await cluster.until(() =>
+          cluster.voters.every(({ member }) => member!.engine.has('cache-keys')),
+        );
       return;
     }
+    if (kind !== 'full' && kind !== 'partition' && kind !== 'loss') return this.#strandReader(kind);
     const setFull = (action: 'activate' | 'deactivate') =>
       cluster.run(
         cluster.voters[0]!.backend!.served!.kv.alarm({ action, alarm: 'no-space', memberId: 1n }),
@@ -107,6 +147,58 @@ export class CacheWorld {
     world.network.heal();
     world.network.setFaults({ resetChance: 0, delayMs: [0.05, 0.3] });
     if (kind === 'full') await setFull('deactivate');
+  }
+
+  #start(): Promise<unknown> {
+    return this.cluster.start(this.#replicaOptions).opened;
+  }
+
+  /** A replica reads one key all the time. Right after the fault, another one deletes that key. */
+  async #strandReader(kind: FaultKind): Promise<void> {
+    const { cluster } = this;
+    const kvOf = ({ backend }: Replica) => backend!.served!.kv;
+    const leads = (replica: Replica) => partsOf(kvOf(replica)).proposer.leadership.isLeader;
+    if (kind === 'takeover') {
+      for (const extra of cluster.running.slice(2)) await cluster.run(cluster.stop(extra));
+      await cluster.until(() => cluster.record?.pair !== undefined);
+    }
+    await cluster.until(() => cluster.voters.some(leads));
+    const leader = cluster.voters.find(leads)!;
+    const [first, second = leader] = cluster.voters.filter((each) => each !== leader);
+    const [reader, writer] = kind === 'cut-off leader' ? [leader, first!] : [first!, second];
+    const deleter = cluster.running.find(({ options }) => options.cluster?.role) ?? writer;
+    this.#isQuiet = true;
+    await cluster.pass(300);
+    await cluster.run(this.#set(writer, 'held', []));
+    const poll = async (times: number): Promise<void> => {
+      for (let left = times; left > 0; left--) {
+        void this.#call(reader, { type: 'get', key: 'held' });
+        await cluster.sleep(10);
+      }
+    };
+    await cluster.run(poll(20));
+    if (kind === 'pause') this.#paused.add(reader);
+    if (kind === 'pause') reader.node.pause();
+    else this.#cutOff(reader);
+    if (kind === 'killed leader') cluster.kill(leader);
+    const remove = async (): Promise<void> => {
+      if (kind === 'handover') await kvOf(leader).moveLeader(kvOf(writer).header().memberId);
+      await this.#call(deleter, { type: 'delete', key: 'held' });
+    };
+    const removed = remove();
+    if (kind === 'pause') {
+      await cluster.run(removed);
+      reader.node.resume();
+    }
+    await cluster.run(poll(30));
+    this.#isQuiet = false;
+    if (kind === 'takeover')
+      await cluster.until(
+        () => cluster.record?.takeover !== undefined || cluster.record?.sole !== undefined,
+      );
+    await cluster.pass(2_000);
+    cluster.world.network.heal();
+    await cluster.run(removed);
   }
 
   /** An acknowledged delete reaches neither the bucket nor the value's writer, which survives a recovery. */
@@ -131,13 +223,11 @@ export class CacheWorld {
 
   #serve(replica: Replica): void {
     const { clock } = replica.ports!;
-    const state = openCache(replica.store!.core, 'c', settings);
-    const { mailbox } = state.peers;
-    const send = mailbox.send.bind(mailbox);
-    mailbox.send = async (...args) => this.#below(100) < this.#lossPercent || send(...args);
+    if (this.#options.drifts) replica.node.clocks.rate = this.#pick([0.96, 1, 1.04]);
+    const state = replica.options.build ? undefined : this.#instrument(replica);
     const step = (): void => {
       clock.after(this.#below(60), step);
-      if (state.entries.bytes > settings.bytesMax) this.#broken.bytesMax = replica.name;
+      if (state && state.entries.bytes > settings.bytesMax) this.#broken.bytesMax = replica.name;
       const key = this.#pick(keys);
       // Several calls in one turn test the order of calls that nobody awaits.
       for (let left = this.#pick([1, 1, 3]); left > 0 && !this.#isQuiet; left--)
@@ -146,9 +236,45 @@ export class CacheWorld {
     step();
   }
 
+  #instrument({ store }: Replica) {
+    const state = openCache(store!.core, 'c', {
+      ...settings,
+      readLeases: this.#options.readLeases,
+    });
+    const { mailbox } = state.peers;
+    const [send, leased] = [mailbox.send.bind(mailbox), state.leased.bind(state)];
+    mailbox.send = async (...args) => this.#below(100) < this.#lossPercent || send(...args);
+    state.leased = (key) => {
+      const value = leased(key);
+      if (value !== undefined) this.leasedHits++;
+      return value;
+    };
+    return state;
+  }
+
+  /** Its result counts as that of a get. */
+  async #getOrSet(replica: Replica, key: string, tags: string[]): Promise<void> {
+    const { cluster, history } = this;
+    const load = async (): Promise<string> => {
+      const value = `secret ${++this.#values};`;
+      const call = { type: 'load', process: replica, key, tags, value } as const;
+      await history.record(call, cluster.world.nowMs, () => cluster.sleep(this.#below(80)));
+      return value;
+    };
+    const run = () =>
+      replica.store!.sharedCache('c', text).getOrSet(`secret ${key}`, load, { tags });
+    await history
+      .record({ type: 'get', process: replica, key }, cluster.world.nowMs, run)
+      .catch((error) => {
+        if (error.code !== 'closing') this.#broken.error = String(error);
+      });
+  }
+
   #anyCall(replica: Replica, key: string): Promise<void> {
     const dice = this.#below(100);
-    if (dice < 62) return this.#call(replica, { type: 'get', key });
+    if (dice < 15 && !replica.options.build)
+      return this.#getOrSet(replica, key, this.#pick(tagSets));
+    if (dice < 70) return this.#call(replica, { type: 'get', key });
     if (dice < 88) return this.#set(replica, key, this.#pick(tagSets), this.#pick([100, 60_000]));
     if (dice < 92) return this.#call(replica, { type: 'delete', key });
     if (dice < 98)
@@ -158,7 +284,8 @@ export class CacheWorld {
 
   #set(replica: Replica, key: string, tags: string[], ttlMs = 600_000): Promise<void> {
     const value = `secret ${++this.#values};`.repeat(this.#below(40) === 0 ? 15_000 : 1);
-    const expiresAtMs = this.cluster.world.nowMs + ttlMs;
+    // Clocks that drift disagree about the time.
+    const expiresAtMs = this.#options.drifts ? Infinity : this.cluster.world.nowMs + ttlMs;
     return this.#call(replica, { type: 'set', key, tags, value, expiresAtMs }, ttlMs);
   }
 
@@ -176,6 +303,7 @@ export class CacheWorld {
     const key = `secret ${call.key}`;
     const startMs = world.nowMs;
     const run = {
+      load: () => Promise.reject(new Error('only a loader is a load')),
       get: () => cache.get(key),
       set: () => cache.set(key, value!, { tags, ttlMs, timeoutMs: 3_000 }),
       delete: () => cache.delete(key),
@@ -183,10 +311,11 @@ export class CacheWorld {
       clear: () => cache.clear(),
     }[type];
     await this.history.record({ ...call, process: replica }, startMs, run).catch((error) => {
-      if (type === 'get' || !(error instanceof QuorateError)) this.#broken.error = String(error);
+      if (type === 'get' || error.name !== 'QuorateError') this.#broken.error = String(error);
     });
     const waitedMs = world.nowMs - startMs;
-    if (type === 'get' && waitedMs > settings.waitMs + 20) this.#broken.waitMs = `${waitedMs} ms`;
+    if (type === 'get' && waitedMs > settings.waitMs + 20 && !this.#paused.has(replica))
+      this.#broken.waitMs = `${waitedMs} ms`;
   }
 
   #pick<Item>(items: readonly Item[]): Item {

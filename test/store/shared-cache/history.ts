@@ -1,7 +1,8 @@
 /** The checker of a shared cache: its calls must be linearizable, except that a get may always miss. */
 
 export interface Call {
-  readonly type: 'get' | 'set' | 'delete' | 'invalidate' | 'clear';
+  /** A `load` is the start of a loader, and counts as a set that removes nothing. */
+  readonly type: 'get' | 'load' | 'set' | 'delete' | 'invalidate' | 'clear';
   readonly process: object;
   readonly key?: string;
   readonly tags?: readonly string[];
@@ -24,8 +25,9 @@ export class History {
   async record(call: Call, startMs: number, run: () => Promise<unknown>): Promise<void> {
     const recorded = { ...call, start: ++this.#tick, startMs, end: Number.POSITIVE_INFINITY };
     this.calls.push(recorded);
+    if (call.type === 'load') recorded.end = recorded.start;
     const result = await run();
-    recorded.end = ++this.#tick;
+    recorded.end = Math.min(recorded.end, ++this.#tick);
     if (call.type === 'get') recorded.value = result as string | undefined;
   }
 
@@ -62,5 +64,5 @@ export class History {
 
 function removes(write: Call, set: Call): boolean {
   if (write.type === 'invalidate') return write.tags!.some((tag) => set.tags!.includes(tag));
-  return write.type === 'clear' || write.key === set.key;
+  return write.type === 'clear' || (write.type !== 'load' && write.key === set.key);
 }

@@ -7,22 +7,10 @@ import { deleteRange } from '../../../src/primitives/keys.ts';
 import { linkOf } from '../../../src/store/channels/link.ts';
 import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
 import { pendingWritesMax } from '../../../src/store/shared-cache/writes.ts';
-import {
-  bytes,
-  json,
-  memoryStore,
-  type SharedCacheOptions,
-  type Store,
-  text,
-} from '../../../src/store.ts';
+import { bytes, json, memoryStore, type Store, text } from '../../../src/store.ts';
 import { failing, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
-
-function caches(options: SharedCacheOptions = {}, t = rig()) {
-  const open = (store: Store) => store.sharedCache('c', text, options);
-  const counters = () => t.records().filter((key) => key.startsWith('quorate/counter/c%!'));
-  return { ...t, open, counters, here: open(t.store), there: open(t.other) };
-}
+import { caches } from './caches.ts';
 
 const metric = async (store: Store, name: string): Promise<number> =>
   Number(
@@ -160,13 +148,12 @@ describe('calls', () => {
 });
 
 describe('counters', () => {
-  it('keep the number that the cache was created with, and colliding keys only miss', async () => {
-    const { here, cluster, counters } = caches({ counters: 8 });
+  it('keep the number that the cache was created with, and free the oldest beyond it', async () => {
+    const { here, cluster } = caches({ counters: 8 });
     for (const key of numbers(50)) await here.set(`${key}`, `${key}`);
     const later = cluster.open().sharedCache('c', text, { counters: 1_000 });
     const found = await Promise.all(numbers(50).map((key) => later.get(`${key}`)));
-    expect(found.filter((value, key) => value === `${key}`)).toEqual(found.filter(Boolean));
-    expect([found.filter(Boolean).length, counters().length]).toEqual([7, 7]);
+    expect(found).toEqual(numbers(50).map((key) => (key < 42 ? undefined : `${key}`)));
     await later.delete('49');
     expect(await here.get('49')).toBeUndefined();
   });
@@ -183,8 +170,9 @@ describe('counters', () => {
 
   it('are hidden from listings and cannot be written', async () => {
     const { here, store, counters } = caches();
-    await Promise.all([here.set('a', '1'), store.counter('d').add()]);
+    await Promise.all([here.invalidate({ tags: ['x'] }), store.counter('d').add()]);
     const [counter] = counters();
+    await here.set('a', '1', { tags: ['x'] });
     await store.counter(counter!.slice('quorate/counter/'.length)).set(5);
     await rejects(store.put(counter!, '5'), 'reserved-key');
     const listed = await all(store.entries({ prefix: 'quorate/counter/' }));
@@ -213,9 +201,9 @@ describe('counters', () => {
     expect([counters(), await store.counter('c/own').get()]).toEqual([[], 7]);
   });
 
-  it('stay until the cluster has the level of this release', async () => {
+  it('stay below the level of 0.8', async () => {
     const t = rig();
-    t.cluster.memory.features = new Set(featuresOf((release) => release !== 'release-0.8'));
+    t.cluster.memory.features = new Set(featuresOf((release) => release < 'release-0.8'));
     const { here, there, counters } = caches({}, t);
     await here.set('a', '1');
     expect(await there.get('a')).toBe('1');
@@ -294,7 +282,7 @@ describe('failures', () => {
   it("a write that gets no reply holds up none of a queue's calls", async () => {
     const { here, queue, inject, pass, within } = caches();
     await Promise.all([here.set('a', '1'), queue.push(1)]);
-    inject('counter-set', () => new Promise(() => {}));
+    inject('cache-set', () => new Promise(() => {}));
     void Promise.allSettled(numbers(100).map((key) => here.set(`${key}`, '')));
     await pass(20);
     await within(20, queue.push(2));
@@ -327,7 +315,7 @@ describe('failures', () => {
   it('a rejected write is made up for by a clear', async () => {
     const { here, there, inject, pass } = caches();
     await there.set('a', '1');
-    inject('counter-set', failing('outcome-unknown', true));
+    inject('cache-set', failing('outcome-unknown', true));
     await rejects(here.delete('a'), 'outcome-unknown');
     await pass(1_000);
     expect(await there.get('a')).toBeUndefined();

@@ -1,23 +1,37 @@
 /** The shared cache keeps its promises under simulated faults, and its checker catches planted bugs. */
 import { afterEach, expect, it, vi } from 'vitest';
+import { LeaseGrants } from '../../../src/kv/store/read-leases/grants.ts';
+import { setCacheKey } from '../../../src/primitives/cache-keys.ts';
 import { Counters } from '../../../src/store/shared-cache/counters.ts';
 import { Entries } from '../../../src/store/shared-cache/entries.ts';
 import { Peers } from '../../../src/store/shared-cache/peers.ts';
+import { releasedBuild } from '../../cluster/rigs/released-build.ts';
+import { releasedCheckout } from '../../compat/released.ts';
 import { sized } from '../../soak/sized.ts';
 import { CacheWorld, type FaultKind, faultKinds } from './cache-world.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-const seeds = Array.from({ length: sized({ short: 4, full: 70 }) }, (_, at) => at + 1);
+const seeds = Array.from({ length: sized({ short: 7, full: 140 }) }, (_, at) => at + 1);
+const hitsOf = ({ history }: CacheWorld) =>
+  history.calls.filter(({ type, value }) => type === 'get' && value).length;
 
-it.each(seeds)('seed %i breaks no promise', async (seed) => {
-  const faults = [0, 1].map((step) => faultKinds[(2 * seed + step) % faultKinds.length]!);
-  const world = new CacheWorld(seed);
-  // With six replicas, one is a client.
-  expect(await world.run(faults, seed % 4 === 1 ? 6 : 3)).toEqual({});
-  const hits = world.history.calls.filter(({ type, value }) => type === 'get' && value);
-  expect(hits.length).toBeGreaterThan(50);
-});
+for (const readLeases of [false, true]) {
+  it.each(seeds)(`seed %i breaks no promise, with readLeases: ${readLeases}`, async (seed) => {
+    const faults = [0, 1].map((step) => faultKinds[(2 * seed + step) % faultKinds.length]!);
+    const world = new CacheWorld(seed, { readLeases, drifts: seed % 3 !== 1 });
+    // With six replicas, one is a client.
+    expect(await world.run(faults, seed % 7 === 1 ? 6 : 3)).toEqual({});
+    expect([hitsOf(world) > 50, world.leasedHits > 0]).toEqual([true, readLeases]);
+  });
+
+  it(`holds beside members and a client of 0.8, with readLeases: ${readLeases}`, async (context) => {
+    const released = await releasedBuild(await releasedCheckout(context, '5f9d711c'));
+    const world = new CacheWorld(readLeases ? 1 : 2, { readLeases, released });
+    expect(await world.run(['upgrade', 'full', 'cut-off reader'])).toEqual({});
+    expect([hitsOf(world) > 50, world.leasedHits > 0]).toEqual([true, readLeases]);
+  });
+}
 
 /** Replaces a method with one that gets the original, bound to the same object. */
 // biome-ignore lint/suspicious/noExplicitAny: each bug knows the method that it replaces
@@ -40,7 +54,7 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     'gives up on a write to a full store',
     ['full'],
     'stale after set',
-    () => plant(Counters.prototype, 'write', (write, ...args) => write(...args).then(() => true)),
+    () => plant(setCacheKey, 'run', (run, view, args) => (view.isFull ? 'full' : run(view, args))),
   ],
   [
     'ignores its head',
@@ -75,11 +89,32 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     'stale after set',
     () => {
       const reads = new Map<string, Promise<unknown>>();
-      plant(Counters.prototype, 'read', (read, counter) => {
-        const earlier = reads.get(counter);
-        return reads.delete(counter) ? earlier : reads.set(counter, read(counter)).get(counter);
+      plant(Counters.prototype, 'readKey', (read, key, count) => {
+        const earlier = reads.get(key);
+        return reads.delete(key) ? earlier : reads.set(key, read(key, count)).get(key);
       });
     },
+  ],
+  [
+    'stores a load whatever was written meanwhile',
+    [],
+    'stale after set',
+    () =>
+      plant(Counters.prototype, 'writeKey', (write, change, count) =>
+        write({ ...change, expected: undefined }, count),
+      ),
+  ],
+  [
+    'has no gate',
+    ['cut-off reader'],
+    'stale after delete',
+    () => vi.spyOn(LeaseGrants.prototype, 'outlast').mockReturnValue(undefined),
+  ],
+  [
+    "does not wait for an earlier leader's leases",
+    ['handover'],
+    'stale after delete',
+    () => vi.spyOn(LeaseGrants.prototype, 'noteTerm').mockReturnValue(),
   ],
   [
     'never asks a writer',
@@ -91,6 +126,6 @@ it.each<[string, FaultKind[], string, () => unknown]>([
   plantBug();
   let found: string[] = [];
   for (let seed = 1; seed <= 10 && !found.includes(violation); seed++)
-    found = Object.keys(await new CacheWorld(seed).run(faults));
+    found = Object.keys(await new CacheWorld(seed, { readLeases: true }).run(faults));
   expect(found).toContain(violation);
 });

@@ -148,7 +148,7 @@ function activateNativeCommands(kv: Kv): Promise<unknown> {
   return partsOf(kv).store.storeRequest(encodeMessage(messageKinds.status, '{}'));
 }
 
-function partsOf(kv: Kv): KvParts {
+export function partsOf(kv: Kv): KvParts {
   return (kv as Kv & { readonly parts: KvParts }).parts;
 }
 

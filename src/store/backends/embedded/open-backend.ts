@@ -23,7 +23,7 @@ import { gateCalls, untilLeaseEnds } from '../lease-gate.ts';
 import { serveStoreCalls } from '../store-calls.ts';
 import { connectSuccessors } from '../successors.ts';
 import { withCertificate } from '../with-certificate.ts';
-import { openClusteredBackend } from './clustered.ts';
+import { openClusteredBackend, partsOf } from './clustered.ts';
 import type { OpenStoreOptions } from './open-options.ts';
 
 const directoryPollMs = 50;
@@ -163,5 +163,7 @@ async function serveStore(
   else if (options.join !== undefined) await untilLeaseEnds(member, signal);
   const { clock, random } = ports;
   member.onStoreCall(serveStoreCalls(kv, clock, member.closed));
-  return new KvBackend({ clock, random, logger, kv, member, connectSuccessors });
+  // On the application's thread, a holder would delay every replica's writes while that is blocked.
+  const leaseHolder = options.thread === false ? undefined : partsOf(kv).store.leaseHolder;
+  return new KvBackend({ clock, random, logger, kv, member, connectSuccessors, leaseHolder });
 }

@@ -47,6 +47,7 @@ export function hostMember(
     serveBackend(channel, backend);
     serveConsoles(channel, backend, options.name ?? '');
     serveRenewals(channel, backend, port.sharedNowMs, options.blockedMsMax);
+    channel.serve({ leaseReads: (board) => backend.leaseReads(board) });
     backend.onEnd((error) => channel.notify('ended', error));
     channel.serve({ retire: (is) => backend.retire(is), close: (how) => close(backend, how) });
     return backend;

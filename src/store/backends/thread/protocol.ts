@@ -4,6 +4,7 @@
  */
 import type { QuorateError } from '../../../base/errors.ts';
 import type { History } from '../../../cluster/replica/history.ts';
+import type { BoardMemory } from '../../../kv/store/read-leases/board.ts';
 import type { KeyEvent, RangeRequest, RangeResponse } from '../../../mvcc/request.ts';
 import type { Bucket, BucketListOptions, BucketObject } from '../../../ports/bucket.ts';
 import type { HttpExchange } from '../../../ports/http.ts';
@@ -85,6 +86,7 @@ interface WorkerApi extends Omit<Calls, 'range'> {
   progressWatch(id: number): void;
   closeWatch(id: number): void;
   startRenewal(input: { id: bigint; intervalMs: number; times: BigInt64Array }): void;
+  leaseReads(board: BoardMemory): number;
   stopRenewal(id: bigint): void;
   openConsole(input: { id: number; hostNames: readonly string[] }): void;
   closeConsole(id: number): void;

@@ -57,6 +57,7 @@ export async function openThreadedBackend(
     pollMs,
     renewInBackground: (id, intervalMs) =>
       startRenewal(channel, { clock, sharedNowMs }, { id, intervalMs }),
+    leaseReads: (board) => channel.call('leaseReads', board),
     onEnd: (listener) => whenFired([member.ended], (error) => listener(error as QuorateError)),
     retire: (isRetiring) => {
       member.isClosing = isRetiring;

@@ -7,6 +7,7 @@ import { deleteRequest, putRequest } from '../../../../src/mvcc/make-request.ts'
 import type { AppliedBatch } from '../../../../src/primitives/native/batch-runner.ts';
 import { encodeKeys } from '../../../../src/primitives/native/expired-keys.ts';
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
+import { cacheCommands, cacheKey } from './cache-commands.ts';
 import { malform } from './malform.ts';
 import { itemTraits, runCommands } from './run-commands.ts';
 
@@ -94,6 +95,7 @@ export class EntryGenerator {
     const calls: [string, unknown][] = [
       ['get', this.#key()],
       ['counter-get', 'quorate/counter/a'],
+      ['cache-get', cacheKey((values) => this.#pick(values))],
       ['topic-read', { topic: this.#queue(), after: this.below(20) }],
       ['topic-follow', { topic: queue, after: this.below(20), mark: this.#maybe(this.#text) }],
       ['queue-stats', queue],
@@ -281,20 +283,7 @@ export class EntryGenerator {
     ],
     ['delete-range', () => [{ key: this.#key(), end: this.#chance(0.3) ? '\0' : this.#key() }]],
     ['counter-add', () => [['quorate/counter/a', this.#pick([1, -1, 2 ** 53 - 1])]]],
-    [
-      'cache-free',
-      () => [
-        {
-          head: 'quorate/cache/a%!',
-          counters: [this.#pick(['quorate/counter/a%!k1', 'quorate/counter/a'])],
-        },
-        1,
-      ],
-    ],
-    [
-      'counter-set',
-      () => [[this.#pick(['quorate/counter/a', 'quorate/counter/a%!k1']), this.#pick([0, 5])]],
-    ],
+    ...cacheCommands((values) => this.#pick(values)),
     [
       'limit',
       () => [

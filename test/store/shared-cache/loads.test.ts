@@ -1,0 +1,176 @@
+/** `getOrSet()` of a shared cache never returns or stores a load that a write has overtaken. */
+import { describe, expect, it, vi } from 'vitest';
+import type { SharedCache } from '../../../src/store.ts';
+import { fail, forever, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
+import { belowLevel, caches } from './caches.ts';
+
+/** A loader whose calls end on request, each with its number. */
+function loader() {
+  const ends: (() => void)[] = [];
+  const load = () =>
+    new Promise<string>((resolve) => {
+      const value = `load ${ends.length}`;
+      ends.push(() => resolve(value));
+    });
+  return { ends, load };
+}
+
+type Write = (cache: SharedCache<string>) => Promise<void>;
+const writes: [string, Write][] = [
+  ['delete', (cache) => cache.delete('a')],
+  ['set', (cache) => cache.set('a', 'set', { ttlMs: 1 })],
+  ['invalidate', (cache) => cache.invalidate({ tags: ['x'] })],
+  ['clear', (cache) => cache.clear()],
+];
+
+describe.each([
+  ['at the level', rig],
+  ['below the level', belowLevel],
+])('%s', (_, open) => {
+  it('callers share one load, whose value lasts for its TTL', async () => {
+    const { here, pass } = caches({}, open());
+    const { ends, load } = loader();
+    const call = () => here.getOrSet('a', load, { ttlMs: 100 });
+    const calls = numbers(20).map(call);
+    await pass(1);
+    calls.push(call());
+    await pass(1);
+    ends[0]!();
+    expect(new Set(await Promise.all(calls))).toEqual(new Set(['load 0']));
+    expect([await call(), ends.length]).toEqual(['load 0', 1]);
+    await pass(100);
+    expect(await here.getOrSet('a', () => 'again')).toBe('again');
+    expect(await here.get('a')).toBe('again');
+  });
+
+  describe.each([false, true])('in a store that is full: %s', (isFull) => {
+    it.each(writes)(
+      'after %s(), an earlier load is neither joined nor stored',
+      async (_, write) => {
+        const { here, there, cluster, pass } = caches({}, open());
+        const { ends, load } = loader();
+        const first = here.getOrSet('a', load, { tags: ['x'] });
+        await pass(1);
+        cluster.setFull(isFull);
+        await write(there);
+        await pass(200);
+        const second = here.getOrSet('a', load, { tags: ['x'] });
+        await pass(1);
+        cluster.setFull(false);
+        ends[0]!();
+        expect(await first).toBe('load 0');
+        expect([await here.get('a'), await there.get('a')]).toEqual([undefined, undefined]);
+        ends[1]!();
+        expect(await second).toBe('load 1');
+        if (!isFull) expect(await here.get('a')).toBe('load 1');
+      },
+    );
+  });
+
+  it("processes that load at once do not cancel each other's loads", async () => {
+    const { here, there, pass } = caches({}, open());
+    const { ends, load } = loader();
+    const calls = [];
+    for (const cache of [here, there, here, there]) {
+      calls.push(cache.getOrSet('a', load));
+      await pass(1);
+    }
+    for (const end of ends) end();
+    await Promise.all(calls);
+    expect([ends.length, await here.get('a')]).toEqual([2, 'load 0']);
+  });
+});
+
+it('stores no load whose key was deleted and whose counter was then freed', async () => {
+  const { here, there } = caches({ counters: 8 });
+  await here.getOrSet('a', async () => {
+    await there.delete('a');
+    for (const key of numbers(20)) await there.set(`${key}`, '');
+    return 'old';
+  });
+  expect(await there.get('a')).toBeUndefined();
+  await here.getOrSet('a', () => 'new');
+  expect(await there.getOrSet('a', fail)).toBe('new');
+});
+
+it('in an outage, it loads after waitMs, and stores nothing', async () => {
+  const { here, store, cluster, pass, within } = caches({ waitMs: 40 });
+  const { ends, load } = loader();
+  await here.set('warm', '');
+  cluster.setConnected(store, false);
+  const early = [here.getOrSet('a', load), here.getOrSet('a', load)];
+  await pass(41);
+  const late = here.getOrSet('a', load);
+  await pass(41);
+  cluster.setConnected(store, true);
+  for (const end of ends) end();
+  expect(await Promise.all([...early, late])).toEqual(['load 0', 'load 0', 'load 1']);
+  await pass(5_000);
+  expect(await within(40, here.get('a'))).toBeUndefined();
+});
+
+it('caches no error, undefined or oversized value, and their keys displace no value', async () => {
+  const { here, pass } = caches({ counters: 8, bytesMax: 5_000 });
+  await here.set('kept', '1');
+  for (const key of numbers(10)) {
+    await expect(here.getOrSet(`bad ${key}`, fail)).rejects.toThrow('bad');
+    expect(await here.getOrSet(`none ${key}`, () => undefined as never)).toBeUndefined();
+    await pass(1);
+  }
+  expect(await here.getOrSet('large', () => 'v'.repeat(6_000))).toHaveLength(6_000);
+  expect(await here.getMany(['kept', 'large'])).toEqual(['1', undefined]);
+  expect(await here.getOrSet('bad 0', () => 'good')).toBe('good');
+});
+
+it('gives each caller its own copy', async () => {
+  const cache = rig().store.sharedCache<number[]>('c');
+  const [one, other] = await Promise.all([1, 2].map(() => cache.getOrSet('a', () => [1])));
+  expect([one, one === other]).toEqual([[1], false]);
+});
+
+it("a signal ends only its own call, and the last one aborts the loader's", async () => {
+  const { here, pass } = caches();
+  const stops = [new AbortController(), new AbortController()];
+  const load = vi.fn(({ signal }: { signal: AbortSignal }) =>
+    whenAborted(signal).catch(() => 'partial'),
+  );
+  const calls = stops.map(({ signal }) => rejects(here.getOrSet('a', load, { signal }), 'aborted'));
+  await pass(1);
+  for (const [at, stop] of stops.entries()) {
+    stop.abort();
+    await calls[at];
+    expect(load.mock.calls.map(([{ signal }]) => signal.aborted)).toEqual([at === 1]);
+  }
+  await pass(1);
+  expect(await here.get('a')).toBeUndefined();
+});
+
+it('a load that hangs is replaced, and its callers get the new value', async () => {
+  const { here, pass } = caches();
+  const stuck = here.getOrSet('a', forever);
+  await pass(5_001);
+  expect([await here.getOrSet('a', () => 'new'), await stuck]).toEqual(['new', 'new']);
+});
+
+it('a loader may use its own key', async () => {
+  const { here } = caches();
+  expect(await here.getOrSet('a', async () => `${await here.getOrSet('a', () => 'in')} out`)).toBe(
+    'in out',
+  );
+  await here.getOrSet('b', () => here.set('b', 'set').then(() => 'loaded'));
+  expect(await here.get('b')).toBe('set');
+});
+
+it('rejects bad input, and calls after the store has closed', async () => {
+  const { here, store, within } = caches();
+  await rejects(here.getOrSet('a', 'value' as never), 'invalid-config', 'the loader');
+  await rejects(here.getOrSet('a', fail, { ttl: 1 } as never), 'invalid-config', 'ttlMs');
+  await rejects(
+    here.getOrSet('a', () => 1 as never),
+    'unsupported-value',
+  );
+  const pending = rejects(here.getOrSet('a', forever), 'closing');
+  await within(5_000, store.close());
+  await pending;
+  await rejects(here.getOrSet('a', fail), 'closing');
+});
