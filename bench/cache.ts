@@ -1,9 +1,10 @@
 /**
  * `store.sharedCache()` on three replicas against one Redis with default settings. Each of three processes
- * reads the keys that the next one wrote. It then measures jobs with and without 3,000 sets a second.
+ * reads the keys that the next one wrote. It then measures jobs with and without 3,000 sets a second, and a write's
+ * delay after the holder of a read lease dies. It fails if a rate misses its target.
  *
  * `npm run bench -- cache [--only REGEX] [--ms N] [--rounds N] [--profile]`. `--only` matches rows such as
- * `100 KB get` and `jobs`. Needs `redis-server`.
+ * `get, 100 KB`, `jobs` and `holder`. Needs `redis-server`.
  */
 import type { WorkerCommand, Workload } from './cache/worker.ts';
 import { flags, only } from './store/flags.ts';
@@ -23,10 +24,31 @@ import { printVersions } from './store/servers.ts';
 
 type Systems = readonly System<WorkerCommand>[];
 
-/** `target` is the least rate of gets, as a multiple of Redis's. */
-const sizes: (Workload & { label: string; target: number })[] = [
-  { label: '256 bytes', bytes: 256, keys: 1_000, lanes: 32, target: 0.4 },
-  { label: '100 KB', bytes: 100_000, keys: 100, lanes: 8, target: 2 },
+interface Row extends Workload {
+  readonly label: string;
+  readonly call: 'get' | 'set';
+  readonly isKeyv?: true;
+  /** The least rates, as multiples of Redis's. */
+  readonly targets?: { readonly leased?: number; readonly plain?: number };
+}
+
+const small = { bytes: 256, keys: 1_000, lanes: 32 };
+const large = { bytes: 100_000, keys: 100, lanes: 8 };
+const rows: Row[] = [
+  { label: 'get, 256 bytes', call: 'get', ...small, targets: { leased: 10, plain: 0.4 } },
+  { label: 'get through Keyv', call: 'get', ...small, isKeyv: true, targets: { leased: 3 } },
+  { label: 'one get after another', call: 'get', ...small, lanes: 1, targets: { leased: 20 } },
+  {
+    label: 'with 0.5% sets on 10,000 keys',
+    call: 'get',
+    ...small,
+    keys: 3_334,
+    setShare: 0.005,
+    targets: { leased: 1 },
+  },
+  { label: 'get, 100 KB', call: 'get', ...large, targets: { plain: 2 } },
+  { label: 'set, 256 bytes', call: 'set', ...small },
+  { label: 'set, 100 KB', call: 'set', ...large },
 ];
 /** Shorter than in other benchmarks, so that a run takes under two minutes. A p99 needs longer rounds. */
 const callRoundMs = Number(flags.ms ?? 600);
@@ -34,31 +56,68 @@ const jobRoundMs = Number(flags.ms ?? 3_000);
 const setsPerSecond = 3_000;
 const slowdownMax = 2;
 
-async function printCalls(systems: Systems): Promise<void> {
-  console.log('| Call | Shared cache | Redis | Shared cache ÷ Redis |\n|---|--:|--:|--:|');
-  for (const { label, target, ...workload } of sizes)
-    for (const call of ['get', 'set'] as const) {
-      const row = `${label} ${call}`;
-      if (!only.test(row)) continue;
-      const order = { ...workload, do: call, durationMs: callRoundMs };
-      const firstGets: string[] = [];
-      for (const system of systems) {
-        if (call === 'get') {
-          await system.run(() => ({ ...order, do: 'fill' }));
-          const { medianMs } = await measureRound(system, { ...order, do: 'first get' });
-          firstGets.push(`${medianMs.toFixed(2)} ms`);
-        }
-        await system.run(() => order);
+function judged(ratio: number, target = 0): string {
+  if (ratio >= target) return ratio.toFixed(2);
+  process.exitCode = 1;
+  return `${ratio.toFixed(2)}, below ${target}`;
+}
+
+async function printCalls([own, redis]: Systems): Promise<void> {
+  const firstGets: string[] = [];
+  console.log(
+    '| Calls a second | With leases | Without | Redis | With ÷ Redis | Without ÷ Redis | CPU a call, µs |',
+  );
+  console.log('|---|--:|--:|--:|--:|--:|--:|');
+  for (const { label, call, isKeyv, targets = {}, ...workload } of rows) {
+    if (!only.test(label)) continue;
+    const [leased, plain] = isKeyv
+      ? (['leased keyv', 'keyv'] as const)
+      : (['leased', 'plain'] as const);
+    const columns = (
+      [
+        [own!, leased],
+        [own!, plain],
+        [redis!, plain],
+      ] as const
+    ).map(([system, via]) => ({
+      system,
+      order: { ...workload, via, do: call, durationMs: callRoundMs },
+    }));
+    for (const { system, order } of columns) {
+      if (call === 'get') {
+        await system.run(() => ({ ...order, do: 'fill' }));
+        const { medianMs } = await measureRound(system, { ...order, do: 'first get' });
+        if (order === columns[1]!.order && label.startsWith('get,'))
+          firstGets.push(`Median of a replica's first ${label}: ${medianMs.toFixed(1)} ms`);
       }
-      const [own, redis] = await inTurns(systems, (system, round) =>
-        measureRound(system, order, round === 0 ? row : undefined),
-      );
-      const ratio = median(own!.map((each, at) => each.perSecond / redis![at]!.perSecond));
-      const rates = [own!, redis!].map((each) => whole(medianOf(each, 'perSecond')));
-      const verdict = call === 'get' && ratio < target ? `, below ${target}` : '';
-      printRow([`${row}s a second`, ...rates, ratio.toFixed(2) + verdict]);
-      if (call === 'get') printRow([`${label}, median first get`, ...firstGets, '']);
+      await system.run(() => order);
     }
+    const results = await inTurns(columns, ({ system, order }, round) =>
+      measureRound(system, order, round === 0 ? `${label}, ${order.via}` : undefined),
+    );
+    const ratioOf = (column: number): number =>
+      median(results[column]!.map((each, at) => each.perSecond / results[2]![at]!.perSecond));
+    printRow([
+      label,
+      ...results.map((each) => whole(medianOf(each, 'perSecond'))),
+      judged(ratioOf(0), targets.leased),
+      judged(ratioOf(1), targets.plain),
+      results.map((each) => medianOf(each, 'cpuUsEach').toFixed(1)).join(' / '),
+    ]);
+  }
+  console.log(`\n${firstGets.join('\n')}`);
+}
+
+/** It kills a replica, so it runs last. */
+async function printDelay([own]: Systems): Promise<void> {
+  const lone = async () => (await measureRound(own!, { do: 'lone sets' })).medianMs.toFixed(1);
+  const aloneMs = await lone();
+  const leads = await own!.run(() => ({ do: 'keep reading' }));
+  console.log(`\nMedian of a lone set: ${aloneMs} ms, and ${await lone()} ms beside three holders`);
+  own!.detach(leads.findIndex(({ count }) => count === 0)).kill('SIGKILL');
+  const replies = await own!.run(() => ({ do: 'lone sets' }));
+  const longestMs = Math.max(...replies.flatMap(({ latenciesMs = [] }) => latenciesMs));
+  console.log(`Longest set after a holder is killed: ${whole(longestMs)} ms`);
 }
 
 async function printJobs([own]: Systems): Promise<void> {
@@ -97,6 +156,7 @@ await withSystems<WorkerCommand, void>(
     for (const { run } of systems) await run(() => ({ do: 'open' }));
     await printCalls(systems);
     if (only.test('jobs')) await printJobs(systems);
+    if (only.test('holder')) await printDelay(systems);
   },
 );
 for (const profile of profiles) console.log(`\n${profile}`);

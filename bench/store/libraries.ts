@@ -6,6 +6,8 @@ import { libraries } from './processes.ts';
 
 const packages = Object.entries({
   bullmq: '6',
+  keyv: '6',
+  '@keyv/redis': '6',
   pg: '8',
   ioredis: '6',
   redis: '6',
