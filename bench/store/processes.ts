@@ -105,7 +105,7 @@ export async function withProcesses<WorkerCommand, Result>(
  * User and system time, which Linux reports in hundredths of a second. It includes child processes, running
  * or ended, because Postgres does its work in those.
  */
-function cpuMsOf(pid: number): number {
+export function cpuMsOf(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
   const ownAndEndedMs = fields.slice(11, 15).reduce((sum, field) => sum + 10 * Number(field), 0);
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];

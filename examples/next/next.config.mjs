@@ -1,11 +1,3 @@
-export default {
-  // The store depends on a native library, which cannot be bundled.
-  serverExternalPackages: ['quorate'],
-  // `output: 'standalone'` cannot trace the native binaries or the store's worker thread.
-  outputFileTracingIncludes: {
-    '/**': [
-      './node_modules/quorate/dist/{lib,src,worker}/**/*.js',
-      './node_modules/{@lmdb,@koromix,koffi}/**/*',
-    ],
-  },
-};
+import { withQuorate } from 'quorate/next';
+
+export default withQuorate({ cacheComponents: true }, import.meta.resolve('./store.mjs'));

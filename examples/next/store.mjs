@@ -1,5 +1,8 @@
 /** One store per process. A global survives Next's hot reloads and is shared by all its bundles. */
+import { cacheHandler } from 'quorate/next';
 import { runService } from 'quorate/service';
+
+export default cacheHandler(sharedStore, { readLeases: process.env.READ_LEASES === 'true' });
 
 /** @returns {Promise<import('quorate/store').Store>} */
 export function sharedStore() {

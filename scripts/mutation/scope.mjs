@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 
 /** These need sockets, disks or threads, so tests on virtual time cannot reach them. */
 const transports =
-  /^src\/(kv\/store\/store-router|adapters\/(socket-io|nestjs)\/|store\/(connect|store-on|backends\/(?!memory-|manual-|calls\/|key-layout)))/;
+  /^src\/(kv\/store\/store-router|adapters\/(socket-io|nestjs|next)\/|store\/(connect|store-on|backends\/(?!memory-|manual-|calls\/|key-layout)))/;
 
 const filesIn = (/** @type {string} */ folder) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })

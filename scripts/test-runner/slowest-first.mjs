@@ -12,6 +12,7 @@ import { root } from '../set-up/root.mjs';
  */
 export const slowFiles = [
   'planted-bugs/bugs',
+  'package/next',
   'package/nestjs',
   'cluster/deploys/processes',
   'package/installed',

@@ -155,7 +155,7 @@ describe("the adapters' tests", () => {
   const checkout = join(project.folder, 'checkout');
   const files = [
     'test/package/limiters.ci.test.ts',
-    'test/package/nestjs.ci.test.ts',
+    ...['nestjs', 'next', 'next-handlers'].map((name) => `test/package/${name}.ci.test.ts`),
     ...['keyv.ci', 'libraries', 'socket-io.ci'].map(
       (name) => `test/store/adapters/${name}.test.ts`,
     ),

@@ -48,6 +48,10 @@ export class Program {
     return this.#log;
   }
 
+  get pid(): number {
+    return this.#process.pid!;
+  }
+
   get running(): boolean {
     return this.#process.exitCode === null && this.#process.signalCode === null;
   }

@@ -5,6 +5,7 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
+import { revisionsPerRestore } from '../../member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import { hasCode } from '../backends/calls/failures.ts';
@@ -25,6 +26,9 @@ function checksumOf(value: Uint8Array): number {
   if (value.length < sharedBytesMin) return xxhash32Of(value);
   return checksums.getOrInsertComputed(value, () => xxhash32Of(value));
 }
+
+/** Rises with each restore, which may have lost acknowledged writes. */
+export const eraOf = (revision: number): number => Math.floor(revision / revisionsPerRestore);
 
 export class SeenHistory {
   readonly #client: RetryingClient;

@@ -23,14 +23,19 @@ export async function writePastQuota(
   { client, executor }: Core,
   key: ByteString,
   args: KeyWrite,
-  value: Uint8Array,
+  value: Uint8Array | Uint8Array[],
   options: CallOptions,
 ): Promise<Reply<boolean>> {
   for (;;) {
     const { kvs } = await client.range(rangeRequest(toBytes(key), { keysOnly: true }), options);
     const holding = { key, token: kvs[0]?.createRevision ?? 0 };
     try {
-      return await executor.run(write, { ...args, holding, completion: true }, options, [value]);
+      return await executor.run(
+        write,
+        { ...args, holding, completion: true },
+        options,
+        [value].flat(),
+      );
     } catch (error) {
       // The key was created or deleted in between.
       if (!hasCode(error, 'lock-lost')) throw error;

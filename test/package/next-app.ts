@@ -1,0 +1,128 @@
+/** Builds examples/next once, and starts it as standalone replicas, or as one plain `next start`. */
+import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePort } from '../processes/ports.ts';
+import { Program } from '../processes/program.ts';
+import { NewProject } from './new-project.ts';
+import { sharedDirectory } from './shared-files.ts';
+import { orNewest } from './versions.ts';
+
+const example = join(import.meta.dirname, '../../examples/next');
+const { dependencies } = JSON.parse(readFileSync(join(example, 'package.json'), 'utf8'));
+const packages = Object.entries(dependencies).map((each) => orNewest(each.join('@')));
+const quiet = ['--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline'];
+
+/** A read-only project with the example's dependencies. */
+export function installedNext(project: NewProject): string {
+  return sharedDirectory(packages.join(), project.folder, (into) =>
+    project.npm('install', '--prefix', into, ...quiet, ...packages),
+  );
+}
+
+export interface NextServer {
+  readonly url: string;
+  readonly folder: string;
+  readonly program: Program;
+}
+
+export class NextApp {
+  readonly project = new NewProject();
+  /** Apart from the project, so that a replica cannot find what its image lacks. */
+  readonly #host = new NewProject();
+  readonly #programs: Program[] = [];
+  readonly bucket = join(this.#host.folder, 'bucket');
+  /** The database of all servers. */
+  readonly priceFile = join(this.#host.folder, 'price.txt');
+  readonly #cli = this.project.tool('next', 'dist', 'bin', 'next');
+  readonly #config = join(this.project.folder, 'next.config.mjs');
+  readonly #image = join(this.#host.folder, 'image');
+
+  install(): void {
+    const { project } = this;
+    cpSync(example, project.folder, { recursive: true });
+    project.run('cp', ['-al', join(installedNext(project), 'node_modules'), '.']);
+    project.installPackage(...packages);
+  }
+
+  build(...flags: string[]): void {
+    const { project } = this;
+    const config = readFileSync(this.#config, 'utf8');
+    const settings = "output: 'standalone', experimental: { cpus: 1 },";
+    writeFileSync(this.#config, config.replace('withQuorate({', `$& ${settings}`));
+    project.run('env', [
+      'NEXT_TELEMETRY_DISABLED=1',
+      process.execPath,
+      this.#cli,
+      'build',
+      ...flags,
+    ]);
+    renameSync(join(project.folder, '.next', 'standalone'), this.#image);
+    writeFileSync(this.#config, config);
+  }
+
+  /** A new container: its disk has only what the build left. */
+  replica(env: Record<string, string> = {}): Promise<NextServer> {
+    const folder = mkdtempSync(join(this.#host.folder, 'replica-'));
+    cpSync(join(this.#image, '.next'), join(folder, '.next'), { recursive: true });
+    this.#host.run('cp', ['-aln', `${this.#image}/.`, folder]);
+    const own = { NEXT_MANUAL_SIG_HANDLE: 'true', STORE_BUCKET: this.bucket, ...env };
+    return this.#start(folder, join(folder, 'server.js'), [], own);
+  }
+
+  /** The same build without Quorate's handlers. */
+  plain(): Promise<NextServer> {
+    const folder = mkdtempSync(join(this.project.folder, 'plain-'));
+    cpSync(join(this.project.folder, '.next'), join(folder, '.next'), { recursive: true });
+    const settings = /withQuorate\((\{.*\})/.exec(readFileSync(this.#config, 'utf8'))![1];
+    writeFileSync(join(folder, 'next.config.mjs'), `export default ${settings};`);
+    const file = join(folder, '.next', 'required-server-files.json');
+    const manifest = JSON.parse(readFileSync(file, 'utf8'));
+    Object.assign(manifest.config, { cacheHandler: undefined, cacheHandlers: {} });
+    writeFileSync(file, JSON.stringify(manifest));
+    return this.#start(folder, this.#cli, ['start', '-H', '127.0.0.1'], {});
+  }
+
+  dev(): Promise<NextServer> {
+    return this.#start(this.project.folder, this.#cli, ['dev', '-H', '127.0.0.1'], {});
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#programs.map((each) => each.end('SIGKILL')));
+    this.#host.remove();
+    rmSync(this.project.folder, { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  async #start(cwd: string, script: string, args: string[], own: object): Promise<NextServer> {
+    const PORT = String(await freePort());
+    const env = {
+      PORT,
+      HOSTNAME: '127.0.0.1',
+      PRICE_FILE: this.priceFile,
+      NEXT_TELEMETRY_DISABLED: '1',
+      ...own,
+    };
+    const program = new Program('next', script, args, 'Ready', { cwd, env });
+    this.#programs.push(program);
+    await program.ready();
+    return { url: `http://127.0.0.1:${PORT}`, folder: cwd, program };
+  }
+}
+
+/** The price on a page of the example, and whether Next's cache of pages had it. */
+export async function priceOn({ url, program }: NextServer, path: string) {
+  const response = await fetch(url + path);
+  const text = await response.text();
+  const price = /price: (\d+)/.exec(text)?.[1];
+  if (price === undefined) throw new Error(`${path} gave ${response.status}:\n${program.log}`);
+  return { price: Number(price), cache: response.headers.get('x-nextjs-cache') };
+}
+
+/** Submits the form as a browser without JavaScript does, and returns the price on the response. */
+export async function submitPrice({ url }: NextServer, price: number): Promise<number> {
+  const page = await (await fetch(`${url}/price`)).text();
+  const body = new FormData();
+  body.set(/\$ACTION_ID_\w+/.exec(page)![0], '');
+  body.set('price', String(price));
+  const response = await fetch(`${url}/price`, { method: 'POST', body, headers: { origin: url } });
+  return Number(/price: (\d+)/.exec(await response.text())?.[1]);
+}

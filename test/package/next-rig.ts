@@ -1,0 +1,121 @@
+/** Replicas of Next's real caches in one process, each with Quorate's handler on a store in memory. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { mkdtempSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { sharedHandler } from '../../src/adapters/next/handler.ts';
+import { nextModules } from '../../src/adapters/next/next-modules.ts';
+import type { SharedTagsInit } from '../../src/adapters/next/shared-tags.ts';
+import type { Store } from '../../src/store.ts';
+import type { VirtualCluster } from '../store/support/virtual-cluster.ts';
+
+export const nowMs = (): number => performance.timeOrigin + performance.now();
+export const kinds = ['page', 'fetch', 'function'] as const;
+export type Kind = (typeof kinds)[number];
+
+/** What a read of the cache found. `store` ends the load that follows it. */
+export interface Read {
+  readonly found: 'fresh' | 'stale' | 'miss';
+  store(): Promise<void>;
+}
+
+export interface ReplicaOptions extends Partial<SharedTagsInit> {
+  /** The folder of an earlier replica. */
+  readonly disk?: string;
+}
+
+const stateful = /server[\\/]lib[\\/](incremental-cache|cache-handlers)[\\/]/;
+const route = { kind: 'APP_ROUTE', sourceRoute: '/route' };
+const cacheControl = { revalidate: false, expire: undefined };
+let processes = 0;
+
+/** Next keeps its caches in modules, so each replica loads its own copies. */
+export function freshNext(project: string): NodeJS.Require {
+  Object.assign(globalThis, { AsyncLocalStorage });
+  const require = createRequire(join(project, 'package.json'));
+  for (const file of Object.keys(require.cache))
+    if (stateful.test(file)) delete require.cache[file];
+  return require;
+}
+
+export function nextReplica(
+  { project, scratch }: { readonly project: string; readonly scratch: string },
+  cluster: VirtualCluster,
+  store: Store,
+  { disk = mkdtempSync(join(scratch, 'disk-')), ...init }: ReplicaOptions = {},
+) {
+  const require = freshNext(project);
+  const { IncrementalCache } = require('next/dist/server/lib/incremental-cache/index.js');
+  const { nodeFs } = require('next/dist/server/lib/node-fs-methods.js');
+  const next = nextModules(require);
+  const defaults: SharedTagsInit = {
+    open: () => store,
+    readLeases: false,
+    clock: cluster.clock,
+    nowMs,
+    logger: store.core.logger,
+    detached: AsyncLocalStorage.snapshot(),
+  };
+  const Handler = sharedHandler(next, { ...defaults, ...init }, `process ${++processes}`);
+  const previewProps = { previewModeId: 'id' };
+  const request = (CurCacheHandler: unknown = Handler) =>
+    new IncrementalCache({
+      fs: nodeFs,
+      flushToDisk: true,
+      serverDistDir: join(disk, 'server'),
+      maxMemoryCacheSize: 2 ** 20,
+      requestHeaders: {},
+      previewProps,
+      prerenderManifest: { routes: {}, dynamicRoutes: {}, notFoundRoutes: [] },
+      CurCacheHandler,
+    });
+
+  async function readFunction(key: string, tags: string[]): Promise<Read> {
+    await Handler.refreshTags();
+    const entry = await Handler.get(key, ['_N_T_/layout']);
+    const loaded = { tags, timestamp: nowMs(), revalidate: 900, expire: 900, stale: 0 };
+    return {
+      found: entry === undefined ? 'miss' : entry.revalidate < 0 ? 'stale' : 'fresh',
+      store: () =>
+        Handler.set(key, Promise.resolve({ ...loaded, value: new Blob(['x']).stream() })),
+    };
+  }
+
+  async function read(kind: Kind, key = 'key', tags = ['tag'], cache = request()): Promise<Read> {
+    if (kind === 'function') return readFunction(key, tags);
+    const headers = tags.length > 0 && { 'x-next-cache-tags': [...tags, '_N_T_/layout'].join() };
+    const [name, value, context] =
+      kind === 'page'
+        ? [
+            `/${key}`,
+            { kind: 'APP_ROUTE', body: Buffer.from('x'), status: 200, headers: headers || {} },
+            { kind: 'APP_ROUTE', route, cacheControl },
+          ]
+        : [
+            key,
+            { kind: 'FETCH', data: { headers: {}, body: 'x', url: '' }, revalidate: 900 },
+            { kind: 'FETCH', fetchCache: true, tags, softTags: ['_N_T_/layout'] },
+          ];
+    const entry = await cache.get(name, context);
+    const isMiss = entry === null || entry.isStale === -1;
+    return {
+      found: isMiss ? 'miss' : entry.isStale ? 'stale' : 'fresh',
+      store: () => cache.set(name, value, context),
+    };
+  }
+
+  return {
+    Handler,
+    disk,
+    next,
+    request,
+    read,
+    found: async (...args: Parameters<typeof read>) => (await read(...args)).found,
+    load: async (...args: Parameters<typeof read>) => (await read(...args)).store(),
+    /** Next calls both interfaces for one revalidation. */
+    async revalidate(tags: string[], durations?: { expire?: number }): Promise<void> {
+      const calls = [Handler.updateTags(tags, durations), request().revalidateTag(tags, durations)];
+      await Promise.all(calls);
+    },
+  };
+}
