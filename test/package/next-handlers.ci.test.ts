@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { idOf, slotOf } from '../../src/adapters/next/revalidation.ts';
+import { QuorateError } from '../../src/base/errors.ts';
 import { revisionsPerRestore } from '../../src/member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../src/mvcc/make-request.ts';
 import { keyBytes } from '../../src/store/backends/key-layout.ts';
@@ -408,31 +409,43 @@ describe('a revalidation that the store has lost', () => {
   );
 
   test('is made up for when the revision has fallen', async () => {
-    const { a, b, store, other, cluster, pass } = replicas();
-    await a.load('function');
-    const restore = cluster.backUp();
+    const { a, b, store } = replicas();
     await b.revalidate(['other']);
-    expect(await a.found('function')).toBe('fresh');
-    cluster.setConnected(store, false);
-    await b.revalidate(['tag']);
-    cluster.crash(other);
-    await restore();
-    cluster.setConnected(store, true);
+    await a.load('function');
+    const reply = { value: null, revision: 0, blobs: [], nowMs: 0 };
+    vi.spyOn(store.core.executor, 'run').mockResolvedValueOnce(reply);
     expect(await a.found('function')).toBe('miss');
-    await pass(5_000);
+  });
+
+  test('is made up for when the watch has lost its history', async () => {
+    const { a, store, pass } = replicas();
+    const watch = vi.spyOn(store.core.client.backend, 'watch');
+    await a.load('function');
+    await pass(1);
+    watch.mock.lastCall![1].ended(new QuorateError('compacted', 'the cluster was recreated'));
+    await pass(1_000);
+    expect(await a.found('function')).toBe('miss');
     await a.load('function');
     expect(await a.found('function')).toBe('fresh');
   });
 });
 
-test('with readLeases, a request reads only the shared cache', async () => {
-  const { a, b, store, pass } = replicas({ readLeases: true });
+test.each([
+  [true, 0],
+  [false, 1],
+])('with readLeases %s, a request makes %i calls', async (readLeases, calls) => {
+  const { a, b, store, pass, requests } = replicas({ readLeases });
+  // A store in memory grants no lease by itself.
+  override(store.core.client.backend, { leaseReads: async () => 180 });
   await b.revalidate(['other']);
   await a.load('function');
-  await pass(100);
-  const run = vi.spyOn(store.core.executor, 'run');
+  for (let request = 0; request < 3; request++) {
+    await pass(10);
+    await a.Handler.refreshTags();
+  }
+  const before = requests.length;
   expect(await a.found('function')).toBe('fresh');
-  expect(run.mock.calls.filter(([, key]) => key === 'quorate/next/')).toEqual([]);
+  expect(requests.slice(before)).toHaveLength(calls);
 });
 
 test('readLeases changes nothing on plain etcd', async () => {

@@ -26,9 +26,9 @@ export class LeasedCheck {
   #proven = 0;
   #renewal: Promise<void> | undefined;
 
-  constructor(store: Store, catchUp: () => Promise<void>) {
+  constructor(store: Store, readLeases: boolean, catchUp: () => Promise<void>) {
     this.#core = store.core;
-    this.#cache = store.sharedCache('quorate-next', json<number>());
+    this.#cache = store.sharedCache('quorate-next', json<number>(), { readLeases });
     this.#key = randomId(this.#core.client.backend.random);
     this.#catchUp = catchUp;
   }

@@ -39,7 +39,7 @@ export class StoredTags {
     this.core = store.core;
     this.#times = times;
     this.#readLeases = readLeases;
-    this.#leased = new LeasedCheck(store, () => this.catchUp());
+    this.#leased = new LeasedCheck(store, readLeases, () => this.catchUp());
     const feed: Feed = new Feed(this.core.client, {
       range,
       isSingleKey: true,

@@ -8,7 +8,6 @@
  */
 import { wireDuration } from '../../base/check-number.ts';
 import { latin1 } from '../../base/latin1.ts';
-import { revisionsPerRestore } from '../../member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import { dropCacheKeys, getCacheKey, setCacheKey } from '../../primitives/cache-keys.ts';
@@ -17,6 +16,7 @@ import { getKey, putKey, write } from '../../primitives/keys.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { jsonBytes } from '../keys/formats.ts';
+import { eraOf } from '../keys/seen-history.ts';
 import { writePastQuota } from '../local/past-quota.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallWindow } from './call-window.ts';
@@ -70,7 +70,7 @@ export class Counters {
 
   /** Rises with each restore from the bucket, which may have rewound the counters. */
   get era(): number {
-    return Math.floor(this.#core.client.seenRevision / revisionsPerRestore);
+    return eraOf(this.#core.client.seenRevision);
   }
 
   /** Whether each key has its own counter, as far as this process knows. */
