@@ -87,6 +87,7 @@ const behaviours = {
   'release-0.9': [
     'cache-keys',
     'exact-results',
+    'item-stamps',
     'kept-ids',
     'key-timers',
     'long-backoffs',

@@ -11,6 +11,7 @@ import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';
 import { checkKeyChoice, checkRewind, resetAttempts, rewind } from '../workflow/rewind.ts';
 import { keyChoices } from '../workflow/step-keys.ts';
+import { isUnseen } from './item-stamp.ts';
 import { freeId, freeIdsUntil, keptEntry } from './kept-ids.ts';
 import { itemStates } from './lifecycle.ts';
 import { type HookState, noticeQueueOf, subscriptionKey } from './notices.ts';
@@ -18,7 +19,13 @@ import { openNativeQueue, openQueue } from './open-queue.ts';
 import { isFinished, type RecordItem, settingsShape } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 
-const itemFields = { queue: is.name, id: is.name, holding: is.optional(fenceShape) };
+const itemFields = {
+  queue: is.name,
+  id: is.name,
+  holding: is.optional(fenceShape),
+  /** An `itemStamp`, which the item must still have. */
+  seen: is.optional(is.text),
+};
 const itemShape = is.object(itemFields);
 
 /** Changes the given settings and keeps the others. */
@@ -52,16 +59,17 @@ export const retryItem = rule({
     from: is.optional(is.text),
     keys: is.optional(is.oneOf(keyChoices)),
   }),
-  needs({ from, keys }) {
+  needs({ from, keys, seen }) {
+    if (seen !== undefined) return 'item-stamps';
     if (keys !== undefined) return 'step-keys';
     return from === undefined ? undefined : 'rewinding-retries';
   },
-  run(view, { queue, id, holding, from, keys }): boolean {
+  run(view, { queue, id, holding, from, keys, seen }): boolean {
     if (from !== undefined) native(view, 'the retry option `from`');
     const layout = openQueue(view, queue);
     checkFence(view, holding);
     const item = layout.failed(id);
-    if (item === undefined) return false;
+    if (item === undefined || isUnseen(item as RecordItem, seen)) return false;
     const rewinds = layout instanceof RecordLayout && view.has('rewinding-retries');
     if (rewinds) checkRewind(layout, item as RecordItem, from);
     const mayNeedKeys = from !== undefined && keys === undefined && view.has('step-keys');
@@ -78,11 +86,13 @@ export const discardItem = rule({
   name: 'discard',
   since: 'always',
   args: itemShape,
-  run(view, { queue, id, holding }): boolean {
+  needs: ({ seen }) => (seen === undefined ? undefined : 'item-stamps'),
+  run(view, { queue, id, holding, seen }): boolean {
     const layout = openQueue(view, queue);
     checkFence(view, holding);
     const freesAny = layout instanceof RecordLayout && view.has('purging');
     const item = layout.failed(id) ?? (freesAny ? layout.completedOrCancelled(id) : undefined);
+    if (isUnseen(item as RecordItem | undefined, seen)) return false;
     if (item !== undefined) layout.remove(item);
     const hadOutput = freesAny && eraseEndedOutput(layout, id);
     return item !== undefined || (freesAny && freeId(layout, id)) || hadOutput;
@@ -94,10 +104,12 @@ export const cancelItem = rule({
   name: 'cancel',
   since: 'always',
   args: itemShape,
-  run(view, { queue, id, holding }): boolean {
+  needs: ({ seen }) => (seen === undefined ? undefined : 'item-stamps'),
+  run(view, { queue, id, holding, seen }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'cancel()');
     checkFence(view, holding);
     const item = layout.unfinished(id);
+    if (isUnseen(item, seen)) return false;
     if (item !== undefined) layout.move(item, 'cancelled');
     return item !== undefined;
   },

@@ -4,6 +4,7 @@ import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { journalOf } from '../workflow/journal.ts';
 import { delayReasonOf } from './delay-reason.ts';
+import { isUnseen } from './item-stamp.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
@@ -17,12 +18,14 @@ export const rescheduleItem = rule({
     id: is.name,
     delayMs: is.duration,
     holding: is.optional(fenceShape),
+    seen: is.optional(is.text),
   }),
-  run(view, { queue, id, delayMs, holding }): boolean {
+  needs: ({ seen }) => (seen === undefined ? undefined : 'item-stamps'),
+  run(view, { queue, id, delayMs, holding, seen }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'reschedule()');
     checkFence(view, holding);
     const item = layout.unfinished(id);
-    if (item === undefined || !isMovable(layout, item)) return false;
+    if (item === undefined || isUnseen(item, seen) || !isMovable(layout, item)) return false;
     if (item.state === 'waiting') {
       if (delayMs > 0) layout.requeueInTurn(item, delayMs);
     } else if (delayMs > 0) layout.reindex(item, {}, delayMs);

@@ -9,6 +9,8 @@ const item = { queue: 'q', id: 'a' };
 const held = { queue: 'q', claim: { id: 'a', token: 1 } };
 const event = { ...item, name: 'e', value: '1' };
 const plainArguments = {
+  cancel: item,
+  discard: item,
   claim: { queue: 'q', lease: 'a', by: 'host', max: 1, policy, isolation: 0 },
   complete: held,
   fail: { ...held, policy, error: 'bad' },
@@ -35,6 +37,9 @@ it.each<Gate>([
   ['push', { attemptsMax: 1 }, 'release-0.4'],
   ['retry', { from: 's' }, 'release-0.4'],
   ['retry', { keys: 'new' }, 'release-0.7'],
+  ['retry', { seen: 's' }, 'release-0.9'],
+  ['cancel', { seen: 's' }, 'release-0.9'],
+  ['discard', { seen: 's' }, 'release-0.9'],
   ['send', { idempotencyKey: 'k' }, 'release-0.4'],
   ['step', { caught: 0 }, 'release-0.4'],
   ['step', { supersedes: [] }, 'release-0.4'],

@@ -379,8 +379,8 @@ export class EntryGenerator {
         },
       ],
     ],
-    ['discard', () => [this.#item()]],
-    ['cancel', () => [this.#item()]],
+    ['discard', () => [{ ...this.#item(), seen: this.#newer(this.#text) }]],
+    ['cancel', () => [{ ...this.#item(), seen: this.#newer(this.#text) }]],
     ['reschedule', () => [{ ...this.#item(), delayMs: this.#pick([0, 0, 1, 500, 60_000]) }]],
     [
       'purge',
