@@ -4,8 +4,9 @@
  */
 
 import { backoffAfter } from '../../base/backoff.ts';
-import { describeError } from '../backends/calls/failures.ts';
+import { clipText } from '../../base/clip-text.ts';
 import { namedKey } from '../backends/key-layout.ts';
+import { describeFailure } from '../items/failure-text.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
@@ -22,6 +23,9 @@ import { asOpenRun } from './run-waits.ts';
 
 type Attempt = NonNullable<JobState['running']>;
 
+type Failure = { readonly error: string; readonly stack?: string };
+
+const stackLengthMax = 4_000;
 const backoff = { firstMs: 1_000, maxMs: 60_000 };
 const backoffFactor = 10;
 /** A completion also writes the job's record and an entry of its history. */
@@ -97,20 +101,25 @@ export class JobRunner {
     const { signal } = this.#held;
     const startedAt = this.#now();
     let running = state.running ?? { time, by, attempt: 0 };
-    let error =
-      'the last attempt did not finish: its instance crashed, was blocked or lost its session';
+    let failure: Failure = {
+      error:
+        'the last attempt did not finish: its instance crashed, was blocked or lost its session',
+    };
     while (running.attempt < this.#job.attempts) {
       signal.throwIfAborted();
       running = { ...running, by, attempt: running.attempt + 1 };
       const outcome = await this.#attempt(state, running, startedAt);
       if (outcome.ok) return outcome.completed;
-      error = outcome.error;
+      failure = outcome.failure;
       if (running.attempt < this.#job.attempts)
         await client.rest(backoffAfter(running.attempt, backoff, backoffFactor), signal);
     }
-    const givenUp = await this.#record.finish(state, { ...this.#ended(running, startedAt), error });
+    const givenUp = await this.#record.finish(state, {
+      ...this.#ended(running, startedAt),
+      ...failure,
+    });
     this.#core.logger.warn(
-      { job: this.#job.name, due: time, attempts: running.attempt, reason: error },
+      { job: this.#job.name, due: time, attempts: running.attempt, reason: failure.error },
       'a job used all its attempts; skipping to its next time',
     );
     return givenUp;
@@ -120,7 +129,7 @@ export class JobRunner {
     state: JobState,
     running: Attempt,
     startedAt: string,
-  ): Promise<{ ok: true; completed: JobState } | { ok: false; error: string }> {
+  ): Promise<{ ok: true; completed: JobState } | { ok: false; failure: Failure }> {
     const { tasks, logger, claimFlushes, clock } = this.#core;
     const { signal, fencingToken } = this.#held;
     const { name } = this.#job;
@@ -151,7 +160,11 @@ export class JobRunner {
         this.#core.phase.throwIfReached('ending');
         // The field is named `due` because loggers use `time` for the timestamp.
         logger.warn({ err, job: name, due: time, attempt }, 'a run of a job has failed');
-        return { ok: false, error: describeError(err).error };
+        const { error, stack } = describeFailure(err);
+        return {
+          ok: false,
+          failure: { error, ...(stack && { stack: clipText(stack, stackLengthMax) }) },
+        };
       }
     } finally {
       unregister();

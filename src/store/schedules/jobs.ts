@@ -28,6 +28,8 @@ export interface RunRecord {
   readonly manual?: true;
   /** The last error, if every attempt failed. */
   readonly error?: string;
+  /** Its stack trace, code and causes, up to 4,000 characters. */
+  readonly stack?: string;
 }
 
 /** The state of a job across all instances. */

@@ -30,6 +30,7 @@ it('reports a schedule in jobs(), the log and the metrics', async () => {
     by: 'i1',
     attempts: 4,
     error: 'at 191000',
+    stack: expect.stringContaining('reporting.test.ts'),
   };
   expect(await t.other.jobs()).toEqual([
     { name: 'a/b', cron, timeZone: 'UTC', last, next: at(240) },
