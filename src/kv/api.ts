@@ -311,6 +311,8 @@ export interface KvLeases {
     options?: CallOptions,
   ): Promise<LeaseStatus>;
   leases(options?: CallOptions): Promise<readonly bigint[]>;
+  /** A lease's keys according to local state. @internal */
+  leaseKeys(id: bigint, options: CallOptions): readonly Uint8Array[];
 }
 
 /** Locks and elections, compatible with etcd's v3lock and v3election. */
@@ -369,6 +371,20 @@ export interface KvAuth {
     request: { readonly name: string; readonly password: string },
     options?: CallOptions,
   ): Promise<string>;
+  /** Like `authenticate`, for a token that only `consoleCaller` accepts. @internal */
+  consoleLogin(
+    request: Parameters<KvAuth['authenticate']>[0],
+    options: CallOptions,
+  ): Promise<string>;
+  /** Ends that login on every member. @internal */
+  consoleLogout(token: string, options: CallOptions): Promise<void>;
+  /** Like `identify`. Unless `isLocal`, the leader confirms that the login has not ended. @internal */
+  consoleCaller(
+    token: string,
+    options: CallOptions & { readonly isLocal: boolean },
+  ): Promise<Caller | undefined>;
+  /** What the user's roles grant, according to local state. @internal */
+  permissionsOf(user: string): readonly Permission[];
   userAdd(request: UserAddRequest, options?: CallOptions): Promise<void>;
   userGet(name: string, options?: CallOptions): Promise<readonly string[]>;
   userList(options?: CallOptions): Promise<readonly string[]>;

@@ -15,6 +15,7 @@ import type {
   Permission,
   UserAddRequest,
 } from './api.ts';
+import { ConsoleSessions } from './console-sessions.ts';
 import type { Logins } from './logins.ts';
 import type { KvMachine } from './machine.ts';
 import { Passwords } from './passwords.ts';
@@ -27,12 +28,15 @@ const allKeys: Permission = {
   rangeEnd: Uint8Array.of(0),
 };
 
+type Login = Parameters<KvAuth['authenticate']>[0];
+
 export class AuthService implements KvAuth {
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
   readonly #logins: Logins;
   readonly #logger: Logger;
   readonly #passwords: Passwords;
+  readonly #sessions: ConsoleSessions;
 
   constructor(init: {
     readonly proposer: Proposer;
@@ -49,10 +53,12 @@ export class AuthService implements KvAuth {
     this.#logins = logins;
     this.#logger = logger;
     this.#passwords = new Passwords({ crypto, clock, bcrypt });
+    this.#sessions = new ConsoleSessions(init);
   }
 
   close(): void {
     this.#logins.close();
+    this.#sessions.close();
   }
 
   get accessControl(): boolean {
@@ -86,10 +92,29 @@ export class AuthService implements KvAuth {
     return { enabled: rules.enabled, authRevision: rules.revision };
   }
 
-  async authenticate(
-    { name, password }: { readonly name: string; readonly password: string },
-    options: CallOptions = {},
-  ): Promise<string> {
+  async authenticate(login: Login, options: CallOptions = {}): Promise<string> {
+    return this.#logins.issue(login.name, await this.#checkPassword(login, options), options);
+  }
+
+  async consoleLogin(login: Login, options: CallOptions): Promise<string> {
+    return this.#sessions.begin(login.name, await this.#checkPassword(login, options), options);
+  }
+
+  consoleLogout(token: string, options: CallOptions): Promise<void> {
+    return this.#sessions.end(token, options);
+  }
+
+  consoleCaller(...args: Parameters<KvAuth['consoleCaller']>): Promise<Caller | undefined> {
+    return this.#sessions.callerOf(...args);
+  }
+
+  permissionsOf(user: string): readonly Permission[] {
+    const { rules } = this.#machine;
+    return (rules.user(user)?.roles ?? []).flatMap((role) => rules.role(role)?.permissions ?? []);
+  }
+
+  /** Returns the hash that the password matched. */
+  async #checkPassword({ name, password }: Login, options: CallOptions): Promise<Uint8Array> {
     const { rules } = this.#machine;
     await this.#proposer.readIndex(options);
     if (!rules.enabled) throw new QuorateError('auth-not-enabled', 'authentication is not enabled');
@@ -102,7 +127,7 @@ export class AuthService implements KvAuth {
       );
       throw new QuorateError('authentication-failed', 'wrong user name or password');
     }
-    return this.#logins.issue(name, user!.passwordHash, options);
+    return user!.passwordHash;
   }
 
   async userAdd(request: UserAddRequest, options: CallOptions = {}): Promise<void> {

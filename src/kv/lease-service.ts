@@ -137,9 +137,13 @@ export class LeaseService implements KvLeases {
     if (keys) await this.#proposer.readIndex(options);
     const lease = this.#machine.model.lease(id);
     if (lease === undefined) return absent;
-    if (keys) this.#machine.access(this.#callerFor(id, options)).leaseKeys(id);
-    const held = keys ? this.#machine.leaseKeys(id) : [];
+    const held = keys ? this.leaseKeys(id, options) : [];
     return { id, ttlSeconds, grantedTtlSeconds: lease.ttlSeconds, keys: held };
+  }
+
+  leaseKeys(id: bigint, options: CallOptions): readonly Uint8Array[] {
+    this.#machine.access(this.#callerFor(id, options)).leaseKeys(id);
+    return this.#machine.leaseKeys(id);
   }
 
   async leases(options: CallOptions = {}): Promise<readonly bigint[]> {

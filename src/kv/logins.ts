@@ -11,6 +11,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
 import type { Caller, CallOptions, Credentials, KvAuth } from './api.ts';
 import type { Command } from './command.ts';
+import { isConsoleSecret } from './console-sessions.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
 import {
@@ -69,7 +70,7 @@ export class Logins {
     this.#signer = token.signer;
     this.#stop = [
       machine.onApplied(({ command, index }) => {
-        if (command.type === 'token') {
+        if (command.type === 'token' && !isConsoleSecret(command.secret)) {
           this.#tokens.issued(`${command.secret}.${index}`, command.user);
           this.#holders.set(command.user, this.#stampOf(command.user));
         } else if (command.type === 'auth') this.#changed(command.command);

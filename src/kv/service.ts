@@ -63,6 +63,7 @@ export function kvService(parts: KvParts): Kv & { readonly parts: KvParts } {
       'leaseKeepAlive',
       'leaseTimeToLive',
       'leases',
+      'leaseKeys',
     ]),
     ...callsOf(elections, [
       'lock',
@@ -79,6 +80,10 @@ export function kvService(parts: KvParts): Kv & { readonly parts: KvParts } {
       'authDisable',
       'authStatus',
       'authenticate',
+      'consoleLogin',
+      'consoleLogout',
+      'consoleCaller',
+      'permissionsOf',
       'userAdd',
       'userGet',
       'userList',

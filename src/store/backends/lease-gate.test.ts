@@ -16,6 +16,8 @@ type Ungated = Words<
   | 'isVoter isLearner isLeader leaderId onLeadership health figures peers setClientUrls close'
   // Only the console's views of a key read these.
   | 'rangeStream keyHistory'
+  // These serve only the console's logins and its list of locks.
+  | 'consoleLogin consoleLogout consoleCaller permissionsOf leaseKeys'
   // The store calls none of these: they are etcd's locks and administration.
   | 'lock unlock campaign proclaim leader observe resign memberAdd memberRemove memberUpdate memberPromote'
   | 'moveLeader downgrade identify accessControl mayAdminister authEnable authDisable authStatus authenticate'
