@@ -34,8 +34,8 @@ export interface ConsoleListenerOptions<Request extends ConsoleRequest = Console
   /** The member's key-value service. Default: that of `store`, or none. */
   readonly kv?: Kv;
   /**
-   * Returns the access level of a request: `none`, `read` or `write`. Called again with the same
-   * request about once a second while a stream or download is open. Default: always `none`.
+   * Returns the access level of a request: `none`, `read` or `write`. An open page makes a request
+   * every second, and a download is authorized again as often. Default: always `none`.
    */
   readonly authorize?: (request: Request) => Rights | Promise<Rights>;
   /**
@@ -52,7 +52,7 @@ const listenerOptionNames: NamesOf<ConsoleListenerOptions> = {
 /** An HTTP request listener. Mount it on a dedicated path. */
 export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest> {
   (request: Request, response: object): void;
-  /** Closes the streams to connected browsers. Call it before closing the HTTP server. */
+  /** Stops open pages from keeping their connections alive. Call it before closing the HTTP server. */
   close(): void;
 }
 

@@ -1,12 +1,13 @@
 /** The console's shell: navigation, login state and connection status. */
-import { Confirmation } from './parts/action.tsx';
 import { AppearanceChoices } from './parts/appearance.tsx';
 import { Notice } from './parts/basics.tsx';
+import { OpenDialog } from './parts/dialog.tsx';
 import { Mark } from './parts/mark.tsx';
 import { Toast } from './parts/toast.tsx';
-import { hasMember, isManaged, offline } from './state/live.ts';
+import { agreesToDiscard, hasDrafts } from './state/drafts.ts';
+import { hasMember, isManaged, oldBecause, oldSinceMs } from './state/live.ts';
 import { linkTo, route, type View, views } from './state/route.ts';
-import { loginNeeded, logout, session, sessionError } from './state/session.ts';
+import { isLogoutPending, loginNeeded, logout, session, sessionError } from './state/session.ts';
 import { Access } from './views/access.tsx';
 import { Keys } from './views/keys.tsx';
 import { Locks } from './views/locks.tsx';
@@ -14,7 +15,8 @@ import { Login } from './views/login.tsx';
 import { Machines } from './views/machines.tsx';
 import { Overview } from './views/overview.tsx';
 import { Queues } from './views/queues/queues.tsx';
-import { words } from './words/words.ts';
+import { problemText } from './words/problems.ts';
+import { timeText, words } from './words/words.ts';
 
 export function App() {
   const text = words.value;
@@ -33,7 +35,11 @@ export function App() {
             </span>
           )}
           {session.value?.user !== undefined && (
-            <button type="button" class="button plain" onClick={logout}>
+            <button
+              type="button"
+              class="button plain"
+              onClick={() => (!hasDrafts() || agreesToDiscard()) && logout()}
+            >
               {session.value.user.name} · {text.logOut}
             </button>
           )}
@@ -41,24 +47,38 @@ export function App() {
         </div>
       </header>
       <main>
-        {sessionError.value !== undefined && (
-          <Notice kind="bad">
-            <p>{sessionError.value.isTemporary ? text.offline : text.accessDenied}</p>
-            <p class="soft">{sessionError.value.message}</p>
-          </Notice>
-        )}
+        <Status />
         {loginNeeded.value && <Login />}
         {session.value !== undefined && (
-          <>
-            {offline.value !== undefined && <Notice kind="bad">{text.offline}</Notice>}
+          <div class={oldSinceMs.value === undefined ? '' : 'old'}>
             <CurrentView />
-            <Confirmation />
-          </>
+          </div>
         )}
+        <OpenDialog />
       </main>
       <Toast />
     </>
   );
+}
+
+/** Says why the page shows old data, or none. */
+function Status() {
+  const text = words.value;
+  const [error, sinceMs, cause] = [sessionError.value, oldSinceMs.value, oldBecause.value];
+  const notice = (title: string, detail: string) => (
+    <div class="status">
+      <Notice kind="bad">
+        <p>
+          <strong>{title}</strong> {detail}
+        </p>
+      </Notice>
+    </div>
+  );
+  if (session.value !== undefined && sinceMs !== undefined)
+    return notice(text.oldSince(timeText(sinceMs)), cause ? problemText(cause) : text.noResponse);
+  if (session.value === undefined && error !== undefined)
+    return notice(error.isTemporary ? text.offline : text.accessDenied, problemText(error));
+  return isLogoutPending.value ? notice(text.logoutPending, text.logoutPendingHint) : null;
 }
 
 function Navigation() {

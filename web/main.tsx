@@ -8,8 +8,8 @@ import './design/views.css';
 import './design/queues.css';
 import { App } from './app.tsx';
 import { keepUpdated } from './state/live.ts';
-import { loadSession } from './state/session.ts';
+import { endSessions } from './state/session.ts';
 
 render(<App />, document.getElementById('app')!);
 keepUpdated();
-void loadSession();
+void endSessions();

@@ -1,17 +1,18 @@
 /** `quorate queue`: inspects and manages the queues of a store. */
 import { durationMs } from '../base/duration.ts';
 import { printable } from '../base/printable.ts';
+import { changeAll } from '../operator/item-changes.ts';
+import { type ItemFilter, matcherOf } from '../operator/item-filter.ts';
 import {
-  applyToAll,
   applyToItem,
   applyToSchedule,
-  type ItemAction,
   keyQuestionOf,
   schedulesOf,
   sendToItem,
 } from '../operator/queues.ts';
 import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
 import { purgeableStates } from '../primitives/queue/manage.ts';
+import { wireName } from '../store/backends/key-layout.ts';
 import { scheduledQueues } from '../store/stored-schedules/table.ts';
 import { bytes, type Queue, QuorateError, type RetryOptions, type Store } from '../store.ts';
 import { confirm } from './confirm.ts';
@@ -29,7 +30,7 @@ import {
 import { type Output, runSubcommand, type Subcommand, usageError } from './subcommands.ts';
 
 export const queueUsage = `quorate queue [list]                         list queues with their counts
-quorate queue items QUEUE STATE              list the items in a state
+quorate queue items QUEUE [STATE]            list the items in a state, or in all
 quorate queue show QUEUE ID                  show an item's payload, stack trace and steps
 quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all STATE
 quorate queue send QUEUE ID EVENT [JSON]     send an event to an item
@@ -43,6 +44,8 @@ quorate queue pause|resume QUEUE SCHEDULE    stop or resume one stored schedule
   --sample 5s            list: measure throughput over this time
   --limit 50             items, schedules: the maximum number to list
   --reverse              items: newest first
+  --search TEXT          items: only those with this in their id, name, payload or error
+  --since, --until TIME  items: only those pushed from, or before, an ISO time or a time ago such as 2h
   --prefix TEXT          schedules: only the ids that start with this
   --all STATE            retry, cancel, discard: all items in this state instead of ID
   --from STEP            retry: also run this step and all later ones again
@@ -58,6 +61,9 @@ const flagKinds = {
   sample: 'text',
   limit: 'number',
   reverse: 'switch',
+  search: 'text',
+  since: 'text',
+  until: 'text',
   prefix: 'text',
   all: 'text',
   from: 'text',
@@ -69,11 +75,11 @@ const flagKinds = {
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
 export function queueCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, flagKinds, ({ store }, { flags, positionals }) => {
-    const { sample, from, keys, limit = 50, reverse } = flags;
+    const { sample, from, keys, search, since, until } = flags;
     // Checked before the operands: without a state, `--all` takes the next flag for one.
     const all = flags.all === undefined ? undefined : stateOf(flags.all);
     const open = (name: string) => store.queue(name, bytes);
-    const change = (action: ItemAction): Subcommand => ({
+    const change = (action: 'retry' | 'cancel' | 'discard'): Subcommand => ({
       operands: all === undefined ? ['QUEUE', 'ID'] : ['QUEUE'],
       flags: action === 'retry' ? ['all', 'from', 'keys'] : ['all'],
       async run(name, id) {
@@ -82,7 +88,8 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         const options = retryOptionsOf(from, keys);
         if (all === undefined && action === 'retry') return retryItem(open(name), id, options);
         if (all === undefined) await applyToItem(open(name), action, id);
-        const json = all === undefined ? { changed: 1 } : await applyToAll(open(name), action, all);
+        const place = { core: store.core, queue: wireName(name) };
+        const json = all === undefined ? { changed: 1 } : await changeAll(place, action, all);
         const { changed, runNoStep } = json;
         const note = runNoStep ? `, but in ${runNoStep} no step runs again: ${retryAdvice}` : '';
         const done = { retry: 'Retried', cancel: 'Cancelled', discard: 'Discarded' }[action];
@@ -112,16 +119,13 @@ export function queueCommand(args: readonly string[]): Promise<number> {
       {
         list: { operands: [], flags: ['sample'], run: () => listQueues(store, sample) },
         items: {
-          operands: ['QUEUE', 'STATE'],
-          flags: ['limit', 'reverse'],
-          async run(name, state) {
-            const items = [];
-            for await (const item of open(name).list(stateOf(state), { limit, reverse }))
-              items.push(item);
-            if (flags.limit === undefined && items.length === limit)
-              console.error(`The list stops at ${limit} items. Pass --limit to list more.`);
-            return { json: items.map(itemJson), text: itemTable(items) };
-          },
+          operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
+          flags: ['limit', 'reverse', 'search', 'since', 'until'],
+          run: (name, state) =>
+            listItems(open(name), state === undefined ? undefined : stateOf(state), {
+              ...flags,
+              ...{ text: search, sinceMs: timeOf(since, 'since'), untilMs: timeOf(until, 'until') },
+            }),
         },
         show: { operands: ['QUEUE', 'ID'], run: (name, id) => showItem(open(name), id) },
         retry: change('retry'),
@@ -158,6 +162,37 @@ async function existingQueue(store: Store, name: string): Promise<QueueRow> {
   const found = (await store.queues()).find((queue) => queue.name === name);
   if (found !== undefined) return found;
   throw usageError(`there is no queue "${name}": \`quorate queue\` lists them`);
+}
+
+async function listItems(
+  queue: Queue<Uint8Array>,
+  state: ItemState | undefined,
+  options: ItemFilter & { readonly limit: number | undefined; readonly reverse: boolean },
+): Promise<Output> {
+  const { limit = 50, reverse, text, sinceMs, untilMs } = options;
+  const matches = matcherOf(options);
+  const counts = state === undefined ? await queue.counts() : undefined;
+  const items = [];
+  for (const each of itemStates.filter((each) => (counts ? counts[each] > 0 : each === state))) {
+    if (items.length >= limit) break;
+    const scanned = (text ?? sinceMs ?? untilMs) === undefined ? limit : Infinity;
+    for await (const item of queue.list(each, { limit: scanned, reverse }))
+      if (matches({ ...item, pushedMs: item.pushedAt?.getTime() }) && items.push(item) >= limit)
+        break;
+  }
+  if (options.limit === undefined && items.length === limit)
+    console.error(`The list stops at ${limit} items. Pass --limit to list more.`);
+  return { json: items.map(itemJson), text: itemTable(items) };
+}
+
+/** An ISO time, which is local unless it has an offset, or a duration before now. */
+function timeOf(text: string | undefined, flag: string): number | undefined {
+  if (text === undefined) return undefined;
+  if (!/^\d{4}-/.test(text)) return Date.now() - durationMs(text, `-${flag}`);
+  // A bare date would be parsed as UTC.
+  const ms = Date.parse(text.length === 10 ? `${text}T00:00` : text);
+  if (!Number.isNaN(ms)) return ms;
+  throw usageError(`--${flag} "${text}" is not a time: use one such as 2027-01-08T09:30, or 2h`);
 }
 
 async function listSchedules(

@@ -1,4 +1,5 @@
 /** The definition of a console call: its required access level and its handler. */
+import { hasCode } from '../base/has-code.ts';
 import type { CallOptions, Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -30,3 +31,9 @@ export interface StoreCall<Context = StoreCallContext> {
 
 export type StoreCalls = Readonly<Record<string, StoreCall>>;
 export type DataCalls = Readonly<Record<string, StoreCall<DataContext>>>;
+
+/** For a part of a response that the user may lack the permission for. */
+export function ifDenied(error: unknown): undefined {
+  if (hasCode(error, 'access-denied')) return undefined;
+  throw error;
+}

@@ -10,27 +10,23 @@ import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { DataContext } from './call.ts';
-import { watchBackend } from './change-buffer.ts';
-import { respondJson } from './exchange.ts';
 import { jobCalls } from './job-calls.ts';
 import { keyCalls } from './key-calls.ts';
-import type { Leases, Session } from './protocol.ts';
+import type { Session, Update } from './protocol.ts';
 import { queueCalls } from './queue-calls.ts';
 import { RolesPoller } from './roles-poller.ts';
-import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
+import { type ApiCall, ConsoleServer, type ServerOptions } from './server.ts';
 import { spaceCalls } from './space-calls.ts';
 import { storeMachineCalls } from './store-machine-calls.ts';
-import { Viewers } from './viewers.ts';
 
 const calls = new Map(
   Object.entries({ ...keyCalls, ...jobCalls, ...spaceCalls, ...storeMachineCalls, ...queueCalls }),
 );
-const noLeases: Leases = { items: [], total: 0, locks: [] };
 const rolesTimeoutMs = 2_000;
 
 export class ClientConsole extends ConsoleServer {
   readonly #core: Core;
-  readonly #viewers: Viewers;
+  readonly #roles: RolesPoller;
 
   constructor(core: Core, options: ServerOptions) {
     super(options);
@@ -38,50 +34,32 @@ export class ClientConsole extends ConsoleServer {
     const { clock } = options;
     const { backend, closed: signal } = core.client;
     const fetchRoles = () => backend.clusterStatus({ signal, timeoutMs: rolesTimeoutMs });
-    const roles = new RolesPoller(clock, fetchRoles, false);
-    this.#viewers = new Viewers(clock, {
-      watch: (ranges) => watchBackend(core.client.backend, ranges),
-      async update() {
-        if (core.client.closed.aborted) throw new QuorateError('closing', 'the store is closed');
-        // Throwing ends the update stream, and the viewer reconnects to the member's console.
-        if ((backend.served ?? backend.consoleHost) !== undefined)
-          throw new QuorateError('connection-lost', 'this replica has become a member');
-        const managed = await roles.current();
-        const atMs = Math.floor(clock.wallMs());
-        return { atMs, self: 0, members: [], reports: [], alarms: [], ...managed };
-      },
-    });
+    this.#roles = new RolesPoller(clock, fetchRoles, false);
   }
 
-  close(): void {
-    this.#viewers.close();
-  }
-
-  protected async call({ request, name, fields, rights }: ApiCall): Promise<void> {
-    const { exchange } = request;
+  protected async call(call: ApiCall): Promise<unknown> {
+    const { name, fields, rights } = call;
     const core = this.#core;
+    if (core.client.closed.aborted) throw new QuorateError('closing', 'the store is closed');
     switch (name) {
       case 'session':
-        return respondJson(exchange, 200, {
+        return {
           ...{ cluster: '', member: core.instance, version, rights, accessControl: false },
           ...{ hasMember: false, hasStore: true, hasMachines: false },
-        } satisfies Session);
-      case 'leases':
-        return respondJson(exchange, 200, noLeases);
-      case 'live':
-        return this.#viewers.serve(request, fields, async () => {
-          await this.reauthorize(exchange);
-          return {};
-        });
+        } satisfies Session;
+      case 'live': {
+        const managed = await this.#roles.current();
+        const atMs = Math.floor(core.clock.wallMs());
+        return { atMs, self: 0, members: [], reports: [], alarms: [], ...managed } satisfies Update;
+      }
     }
-    const call = calls.get(name);
-    if (call === undefined) {
+    const { needs, run } = calls.get(name) ?? {};
+    if (needs === undefined || run === undefined) {
       const text = `the console of a store without a local member has no call "${name}"`;
       throw new QuorateError('unknown-command', text);
     }
-    if (call.needs === 'write') checkWrite(rights);
-    const context: DataContext = { kv: keysOf(core), options: {}, withCore: (run) => run(core) };
-    respondJson(exchange, 200, await call.run(fields, context));
+    const context: DataContext = { kv: keysOf(core), options: {}, withCore: (use) => use(core) };
+    return this.admit(call, needs, () => run(fields, context));
   }
 }
 

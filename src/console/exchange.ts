@@ -31,8 +31,13 @@ export function respondText(
   exchange.end();
 }
 
-export function respondJson(exchange: HttpExchange, status: number, value: unknown): void {
-  respondText(exchange, status, { text: JSON.stringify(value), type: 'application/json' });
+export function respondJson(
+  exchange: HttpExchange,
+  status: number,
+  value: unknown,
+  headers: HttpHeaders = {},
+): void {
+  respondText(exchange, status, { text: JSON.stringify(value), type: 'application/json', headers });
 }
 
 /** The limit for one body. It fits the default maximum value size in base64. */

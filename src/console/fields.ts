@@ -35,6 +35,19 @@ export class Fields {
     throw invalid(name, 'a string');
   }
 
+  optionalText(name: string): string | undefined {
+    return this.has(name) ? this.text(name) : undefined;
+  }
+
+  optionalInteger(name: string): number | undefined {
+    return this.has(name) ? this.integer(name) : undefined;
+  }
+
+  number(name: string): number {
+    const value = this.#get(name);
+    return typeof value === 'number' ? value : fail(name, 'a number');
+  }
+
   /** Decodes a base64 field. */
   bytes(name: string): Uint8Array {
     return bytesOfBase64(this.text(name)) ?? fail(name, 'base64');

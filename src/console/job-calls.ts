@@ -1,13 +1,16 @@
 /** Console calls that list, run and delete scheduled jobs. */
 
-import { prefixEnd } from '../base/compare-bytes.ts';
+import { prefixEnd, successorOf } from '../base/compare-bytes.ts';
+import { joinBytes } from '../base/join-bytes.ts';
+import { latin1 } from '../base/latin1.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import { namedKey } from '../store/backends/key-layout.ts';
 import { deleteJob, requestRun, runsOf } from '../store/schedules/jobs.ts';
 import { nextTimeOf } from '../store/schedules/timetable.ts';
-import type { DataCalls } from './call.ts';
+import { type DataCalls, ifDenied } from './call.ts';
 import { withStore } from './caller-store.ts';
-import { itemsMax, type JobHistory, type Listed, type ScheduledJob } from './protocol.ts';
+import { lockOf } from './lock-calls.ts';
+import { type JobHistory, type Paged, rowsMax, type ScheduledJob } from './protocol.ts';
 
 const prefix = new TextEncoder().encode('quorate/schedule/');
 const decoder = new TextDecoder();
@@ -15,13 +18,22 @@ const decoder = new TextDecoder();
 export const jobCalls: DataCalls = {
   jobs: {
     needs: 'read',
-    async run(_fields, { kv, options }): Promise<Listed<ScheduledJob>> {
-      const request = rangeRequest(prefix, { end: prefixEnd(prefix)!, limit: itemsMax });
-      const { kvs, count } = await kv.range(request, options);
-      const jobs = kvs.map(({ key, value }) => {
-        return jobOf(decoder.decode(key.subarray(prefix.length)), decoder.decode(value));
-      });
-      return { items: jobs.filter((job) => job !== undefined), total: count };
+    async run(fields, context): Promise<Paged<ScheduledJob>> {
+      const { kv, options } = context;
+      const end = prefixEnd(prefix)!;
+      const from = fields.has('cursor') ? joinBytes([prefix, fields.bytes('cursor')]) : prefix;
+      const all = await kv.range(rangeRequest(prefix, { end, countOnly: true }), options);
+      const { kvs, more } = await kv.range(rangeRequest(from, { end, limit: rowsMax }), options);
+      const jobs = await Promise.all(
+        kvs.map(async ({ key, value }) => {
+          const job = jobOf(decoder.decode(key.subarray(prefix.length)), decoder.decode(value));
+          const election = `quorate/schedule-lead/${latin1(key, prefix.length)}`;
+          return job && { ...job, lock: await lockOf(election, context).catch(ifDenied) };
+        }),
+      );
+      const next = more ? successorOf(kvs.at(-1)!.key.subarray(prefix.length)) : undefined;
+      const items = jobs.filter((job) => job !== undefined);
+      return { items, total: all.count, next: next?.toBase64() };
     },
   },
 

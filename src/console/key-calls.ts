@@ -13,8 +13,8 @@ import type { Fields } from './fields.ts';
 import { treeLevel } from './key-tree.ts';
 import { type EditResult, type KeyState, shownBytesMax } from './protocol.ts';
 
-/** The page size of a key's history. It is small because each change may carry a value. */
-const changesMax = 50;
+/** The page size of a key's history, and how much of each value it has. */
+const [changesMax, changeBytesMax] = [50, 1_024];
 
 export const keyCalls: DataCalls = {
   tree: {
@@ -43,7 +43,10 @@ export const keyCalls: DataCalls = {
     async run(fields, { kv, options }) {
       const request = { key: fields.bytes('key'), before: fields.integer('before', 0), changesMax };
       const { changes, more, compacted } = await kv.keyHistory(request, options);
-      const described = changes.map(({ deleted, kv: state }) => ({ ...keyState(state), deleted }));
+      const described = changes.map(({ deleted, kv: state }) => ({
+        ...keyState(state, changeBytesMax),
+        deleted,
+      }));
       const next = more ? described.at(-1)?.modRevision : undefined;
       return { changes: described, compacted, ...(next === undefined ? {} : { next }) };
     },
@@ -96,15 +99,21 @@ async function edit(
   if (response.succeeded) return { done: true, revision: response.revision };
   const [found] = response.responses;
   const current = found?.type === 'range' ? found.kvs[0] : undefined;
-  return { done: false, ...(current === undefined ? {} : { now: keyState(current) }) };
+  return {
+    done: false,
+    ...(current === undefined ? {} : { now: keyState(current, Number.POSITIVE_INFINITY) }),
+  };
 }
 
 /** Converts a key to its JSON form, truncating the value to `bytesMax`. */
-export function keyState(kv: KeyValue, bytesMax = shownBytesMax): KeyState {
+function keyState(kv: KeyValue, bytesMax: number): KeyState {
   const { key, value, createRevision, modRevision, version, lease } = kv;
+  let end = Math.min(value.length, bytesMax);
+  // Half a UTF-8 character would make text look like binary data.
+  while (end > bytesMax - 3 && value[end]! >> 6 === 2) end--;
   return {
     key: key.toBase64(),
-    value: (value.length > bytesMax ? value.subarray(0, bytesMax) : value).toBase64(),
+    value: value.subarray(0, end).toBase64(),
     valueBytes: value.length,
     createRevision,
     modRevision,

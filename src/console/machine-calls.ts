@@ -2,13 +2,14 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Changes } from '../machine/change-history.ts';
 import type { StateCell } from '../machine/collections.ts';
-import type { Key } from '../machine/key.ts';
+import { jsonText } from '../machine/json-text.ts';
+import { compareKeys, type Key } from '../machine/key.ts';
 import { TypedMachine } from '../machine/typed-machine.ts';
 import { decodeValue } from '../machine/value-reader.ts';
 import { encodeValue } from '../machine/value-writer.ts';
 import type { Member } from '../member/member.ts';
 import type { Fields } from './fields.ts';
-import { jsonPreview } from './json-preview.ts';
+import { jsonPreview, keysOfText } from './json-preview.ts';
 import {
   itemsMax,
   type MachineCommand,
@@ -40,10 +41,18 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
       throw new QuorateError('invalid-input', `the state machine has no field "${name}"`);
     }
     const field = state.part(name);
-    if (field === undefined) return { entries: [{ value: jsonPreview(state.forQueries[name]) }] };
+    if (field === undefined) return { entries: [{ value: jsonText(state.forQueries[name]) }] };
     const { part, table, collection } = field;
     if (part.kind === 'cell') {
-      return { entries: [{ value: jsonPreview((collection as StateCell<unknown>).value) }] };
+      return { entries: [{ value: jsonText((collection as StateCell<unknown>).value) }] };
+    }
+    if (fields.has('key')) {
+      const entries = keysOfText(fields.text('key')).flatMap((wanted) => {
+        const [[key, value] = []] = table.entries({ from: wanted });
+        if (key === undefined || compareKeys(key, wanted) !== 0) return [];
+        return { key: jsonText(key), value: jsonText(value) };
+      });
+      return { entries };
     }
     const from = fields.has('from') ? (decodeValue(fields.bytes('from')) as Key) : undefined;
     const entries: MachineEntry[] = [];
@@ -78,5 +87,11 @@ function commandOf({ index, timeMs, command, changes }: Changes): MachineCommand
     // Set entries have no value.
     ...(removed || value === undefined ? {} : { value: jsonPreview(value) }),
   }));
-  return { index, timeMs, command, changes: described };
+  return {
+    index,
+    timeMs,
+    command,
+    changes: described,
+    omittedChanges: changes.length - described.length,
+  };
 }

@@ -2,14 +2,12 @@
  * Builds the live updates of a member's console. Members' status reports are fetched on demand and
  * shared by all viewers.
  */
-import type { Kv } from '../kv/api.ts';
+import type { CallOptions, Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
-import { watchKv } from './change-buffer.ts';
-import { type MemberReport, updateEveryMs } from './protocol.ts';
+import { type MemberReport, type Update, updateEveryMs } from './protocol.ts';
 import { memberStates } from './report.ts';
 import { RolesPoller } from './roles-poller.ts';
-import type { UpdateSource } from './viewers.ts';
 
 /** The data sources of updates. */
 interface Host {
@@ -20,34 +18,31 @@ interface Host {
   reports(): Promise<readonly MemberReport[]>;
 }
 
-export function memberUpdates(host: Host): UpdateSource {
+export function memberUpdates(host: Host): (options: CallOptions) => Promise<Update> {
   const { member, kv, clock } = host;
   let latest:
     | { readonly atMs: number; readonly reports: Promise<readonly MemberReport[]> }
     | undefined;
   const roles = new RolesPoller(clock, () => member.clusterStatus(), member.manager !== undefined);
-  return {
-    watch: (ranges, options) => kv && watchKv(kv, ranges, options),
-    async update(options) {
-      const members = await memberStates({ member, kv }, options);
-      const status = await kv?.status(options);
-      const nowMs = clock.monotonicMs();
-      if (latest === undefined || nowMs - latest.atMs >= updateEveryMs / 2) {
-        latest = { atMs: nowMs, reports: host.reports() };
-      }
-      const [reports, managed] = await Promise.all([latest.reports, roles.current()]);
-      const mayReadLogs = kv?.mayAdminister(options.caller) ?? true;
-      return {
-        atMs: Math.floor(clock.wallMs()),
-        self: member.id,
-        members,
-        reports: mayReadLogs ? reports : reports.map(withoutLog),
-        alarms: (status?.alarms ?? []).map(({ memberId, alarm }) => {
-          return { member: String(memberId), alarm };
-        }),
-        ...managed,
-      };
-    },
+  return async (options) => {
+    const members = await memberStates({ member, kv }, options);
+    const status = await kv?.status(options);
+    const nowMs = clock.monotonicMs();
+    if (latest === undefined || nowMs - latest.atMs >= updateEveryMs / 2) {
+      latest = { atMs: nowMs, reports: host.reports() };
+    }
+    const [reports, managed] = await Promise.all([latest.reports, roles.current()]);
+    const mayReadLogs = kv?.mayAdminister(options.caller) ?? true;
+    return {
+      atMs: Math.floor(clock.wallMs()),
+      self: member.id,
+      members,
+      reports: mayReadLogs ? reports : reports.map(withoutLog),
+      alarms: (status?.alarms ?? []).map(({ memberId, alarm }) => {
+        return { member: String(memberId), alarm };
+      }),
+      ...managed,
+    };
   };
 }
 

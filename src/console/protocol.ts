@@ -1,5 +1,5 @@
 /**
- * The console's API: JSON over `POST api/NAME`. `api/live` streams at most one event per second.
+ * The console's API: JSON over `POST api/NAME`. A visible page repeats its reads every second.
  *
  * Keys and values are base64, and 64-bit ids are decimal strings.
  */
@@ -13,14 +13,14 @@ export type Base64 = string;
 /** The access level of a console user. */
 export type Rights = 'none' | 'read' | 'write';
 
-/** The maximum number of keys, leases or changes in one response. */
+/** The maximum number of keys or entries in one response. */
 export const itemsMax = 200;
-/** The minimum interval between updates to a viewer. */
+/** The page size of the tables of locks, leases, jobs, users and roles. */
+export const rowsMax = 50;
+/** The interval between the reloads of a page. */
 export const updateEveryMs = 1_000;
 /** Longer values are truncated unless the full value is requested. */
 export const shownBytesMax = 64 * 1024;
-/** The maximum number of ranges that one viewer can watch. */
-export const watchesMax = 20;
 
 /** Upper bounds of the {@link Counts.latency} buckets. The last bucket is unbounded. */
 export const latencyBoundsMs: readonly number[] = Array.from(
@@ -57,6 +57,21 @@ export interface KeyPermission {
   readonly end: Base64;
 }
 
+/** One page of a listing. */
+export interface Paged<Item> {
+  readonly items: readonly Item[];
+  /** The cursor of the next page; absent on the last. */
+  readonly next?: string | undefined;
+  /** The number of items on all pages, if it is known. */
+  readonly total?: number | undefined;
+}
+
+/** The first items of a list. */
+export interface Listed<Item> {
+  readonly items: readonly Item[];
+  readonly total: number;
+}
+
 /** A row of the key tree: a key, or a folder of keys that share a prefix up to the separator. */
 export type TreeNode =
   | {
@@ -79,7 +94,7 @@ export interface TreeLevel {
 /** A key at some revision. */
 export interface KeyState {
   readonly key: Base64;
-  /** Truncated to {@link shownBytesMax}, unless the full value was requested. */
+  /** Truncated to at most {@link shownBytesMax}, unless the full value was requested. */
   readonly value: Base64;
   readonly valueBytes: number;
   readonly createRevision: number;
@@ -114,36 +129,30 @@ export interface LeaseState {
   readonly id: string;
   readonly secondsLeft: number;
   readonly secondsGranted: number;
-  readonly keys: readonly Base64[];
+  readonly keys: Listed<Base64>;
+  /** Changes with its keys. `revoke` takes it as `seen`. */
+  readonly stamp: string;
 }
 
 /** A client that holds or waits for a lock or an election. */
 export interface Holder {
   readonly key: Base64;
+  /** Its first bytes. */
   readonly value: Base64;
+  readonly valueBytes: number;
   readonly lease: string;
   /** The fencing token. */
   readonly createRevision: number;
-  readonly secondsLeft: number;
 }
 
 /** A lock or an election. */
 export interface Lock {
   readonly name: Base64;
-  readonly holder: Holder;
+  readonly holders: Listed<Holder>;
   /** In queue order. */
-  readonly waiting: readonly Holder[];
-}
-
-/** A truncated list: at most {@link itemsMax} items, out of `total`. */
-export interface Listed<Item> {
-  readonly items: readonly Item[];
-  readonly total: number;
-}
-
-/** Leases, and the locks attached to them. */
-export interface Leases extends Listed<LeaseState> {
-  readonly locks: readonly Lock[];
+  readonly waiting: Listed<Holder>;
+  /** Some keys state no permits, as those of release 0.8, so `waiting` may include holders. */
+  readonly isUncertain: boolean;
 }
 
 /** A scheduled job of `quorate/store`. Times are ISO 8601 strings. */
@@ -153,6 +162,8 @@ export interface ScheduledJob {
   readonly timeZone: string;
   readonly running?: { readonly time: string; readonly by: string };
   readonly last?: { readonly endedAt: string; readonly by: string; readonly error?: string };
+  /** The instances that schedule it. The holder runs it. Absent if the user may not read them. */
+  readonly lock?: Lock | undefined;
   /** The next run; absent if there is none. */
   readonly next?: string;
 }
@@ -167,6 +178,7 @@ export interface JobHistory {
     readonly attempts: number;
     readonly manual?: true;
     readonly error?: string;
+    readonly stack?: string;
   }[];
   /** Whether a manual run is waiting to start. */
   readonly requested: boolean;
@@ -190,6 +202,7 @@ export interface MachineCommand {
   readonly index: number;
   readonly timeMs: number;
   readonly command: string;
+  readonly omittedChanges: number;
   readonly changes: readonly (MachineEntry & {
     readonly part: string;
     readonly removed: boolean;
@@ -202,21 +215,25 @@ export interface MachineEntry {
   readonly value?: string;
 }
 
-/** One page of a state field's entries. */
+/** One page of a state field's entries, or the whole entries that a typed `key` finds. */
 export interface MachinePart {
   readonly entries: readonly MachineEntry[];
   /** The cursor of the next page; absent on the last. */
   readonly next?: Base64;
 }
 
-/** Users with their roles, and roles with their permissions. */
-export interface AccessRules {
-  readonly enabled: boolean;
-  readonly users: readonly { readonly name: string; readonly roles: readonly string[] }[];
-  readonly roles: readonly {
-    readonly name: string;
-    readonly permissions: readonly KeyPermission[];
-  }[];
+/** A user. Changes take `stamp` as `seen`. */
+export interface UserState {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly stamp: string;
+}
+
+/** A role. Changes take `stamp` as `seen`. */
+export interface RoleState {
+  readonly name: string;
+  readonly permissions: readonly KeyPermission[];
+  readonly stamp: string;
 }
 
 /** A member, as seen by the member that serves the console. */
@@ -298,7 +315,7 @@ export interface StoreState {
   readonly quotaBytes: number;
 }
 
-/** One event of the `api/live` stream. */
+/** The result of `api/live`: the cluster as the serving member sees it. */
 export interface Update {
   readonly atMs: number;
   /** The internal id of the member that serves the console; 0 on a client. */
@@ -308,22 +325,6 @@ export interface Update {
   readonly alarms: readonly { readonly member: string; readonly alarm: 'no-space' | 'corrupt' }[];
   /** Absent unless the cluster manages its own membership. `unknown` if no leader reports it. */
   readonly managed?: ManagedStatus | 'unknown';
-  /** Changes to watched keys since the last update. */
-  readonly changes?: WatchedChanges;
-}
-
-/** Changes to watched keys. If they exceed one update, the oldest are dropped and counted. */
-export interface WatchedChanges {
-  readonly changes: readonly KeyChange[];
-  readonly skipped: number;
-  /** The error code, if the watch has ended. */
-  readonly ended?: string;
-}
-
-/** The body of `api/live`: what to stream in addition to the overview. */
-export interface LiveRequest {
-  /** Key ranges to watch. As in etcd, an empty `end` means a single key. */
-  readonly watch?: readonly { readonly key: Base64; readonly end: Base64 }[];
 }
 
 /** An error response, with a `QuorateError` code or a console-specific one. */

@@ -1,6 +1,7 @@
 /** The JSON that the console's queue calls return. Times are Unix milliseconds. */
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
 import type { QueueState } from '../primitives/queue/queue-state.ts';
+import type { Listed, Paged } from './protocol.ts';
 
 /** The succeeded steps that a retry would repeat, if it needs `keys`. There may be more than are listed. */
 export interface KeyQuestion {
@@ -8,12 +9,23 @@ export interface KeyQuestion {
   readonly count: number;
 }
 
-/** One page of a listing. */
-export interface Paged<Item> {
-  readonly items: readonly Item[];
-  /** The cursor of the next page; absent on the last. */
+/** One page of the items in a state. */
+export interface ItemPage extends Paged<ItemSummary> {
+  readonly total: number;
+  /** With `total`, it limits a bulk action to the items that were counted. */
+  readonly newest?: string | undefined;
+}
+
+/** What one slice of a search has found. */
+export interface SearchSlice {
+  readonly ids: readonly string[];
+  readonly scanned: number;
+  /** The cursor of the next slice; absent after the last. */
   readonly next?: string | undefined;
 }
+
+/** The page size of items and of search results. */
+export const pageItems = 20;
 
 export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
   readonly name: string;
@@ -26,16 +38,22 @@ export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'se
   readonly native: boolean;
   /** Only in the summary of a single queue. */
   readonly hasSchedules?: boolean;
+  readonly exists?: boolean;
 }
 
 /** A row of the schedule list. */
 export interface ScheduleSummary {
   readonly id: string;
+  /** Actions take it as `seen`. */
+  readonly stamp: string;
   readonly payload: string;
+  readonly encoding: 'utf8' | 'base64';
   readonly cron: string | undefined;
   readonly timeZone: string | undefined;
   readonly everyMs: number | undefined;
   readonly paused: boolean;
+  /** It has no time left, even if it is resumed. */
+  readonly hasEnded: boolean;
   readonly nextMs: number | undefined;
   readonly lastItemId: string | undefined;
   readonly skipped: number;
@@ -44,6 +62,8 @@ export interface ScheduleSummary {
 /** A row of the item list. Its texts are truncated. */
 export interface ItemSummary {
   readonly id: string;
+  /** Actions take it as `seen`. */
+  readonly stamp: string | undefined;
   readonly name?: string;
   readonly version?: number;
   readonly formerId?: string;
@@ -71,13 +91,15 @@ export interface ItemDetails extends ItemSummary {
   readonly steps: readonly StepDetails[];
   readonly omittedSteps: number;
   /** The names of the events that no wait has taken. */
-  readonly events: readonly string[];
-  readonly parents: readonly ItemRef[];
+  readonly events: Listed<string>;
+  readonly parents: Listed<ItemRef>;
   readonly retryRunsNoStep: boolean;
   /** The latest attempts that a crash or lost session ended, each from its last outcome to the next start. */
   readonly crashes: readonly CrashDetails[];
   /** Its first start. */
   readonly startedMs: number | undefined;
+  /** The start of its latest attempt. */
+  readonly resumedMs: number | undefined;
   readonly finishedMs: number | undefined;
   readonly dueMs: number | undefined;
   readonly nowMs: number;
@@ -107,6 +129,8 @@ export interface StepDetails {
   readonly winner: string | undefined;
   /** Its branch lost a race. */
   readonly hasLost: boolean;
+  /** An attempt was recorded as it started, which most first attempts are not, and has not ended. */
+  readonly isRunning: boolean;
   readonly by: string | undefined;
   readonly startedMs: number;
   readonly endedMs: number | undefined;

@@ -1,33 +1,66 @@
-/** Console calls that list, pause and resume the stored schedules of a queue. */
-import { applyToSchedule, payloadOf, schedulesOf } from '../operator/queues.ts';
+/** Console calls that list, pause, resume and delete the stored schedules of a queue. */
+import { applyToSchedule, payloadOf } from '../operator/queues.ts';
+import { afterResume } from '../store/stored-schedules/record.ts';
+import { ScheduleTable, type Stored } from '../store/stored-schedules/table.ts';
 import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
-import type { Paged, ScheduleSummary } from './queue-protocol.ts';
+import type { Paged } from './protocol.ts';
+import type { ScheduleSummary } from './queue-protocol.ts';
+import { checkSeen, stampOf } from './stamps.ts';
 
 const pageSchedules = 20;
-const previewLength = 200;
 
 export const scheduleCalls: DataCalls = {
   'queue-schedules': withStore('read', async (fields, core): Promise<Paged<ScheduleSummary>> => {
-    const listing = schedulesOf(core, fields.text('queue')).list({
-      prefix: fields.has('prefix') ? fields.text('prefix') : undefined,
-      after: fields.has('cursor') ? fields.text('cursor') : undefined,
+    const range = {
+      prefix: fields.optionalText('prefix') ?? '',
+      after: fields.optionalText('cursor'),
       limit: pageSchedules + 1,
-    });
-    const items: ScheduleSummary[] = [];
-    for await (const each of listing) {
-      if (items.length === pageSchedules) return { items, next: items.at(-1)!.id };
-      const { id, cron, timeZone, everyMs, paused, lastItemId, skipped } = each;
-      const payload = payloadOf(each.value!).text.slice(0, previewLength);
-      const nextMs = each.nextAt?.getTime();
-      items.push({ id, cron, timeZone, everyMs, paused, lastItemId, skipped, payload, nextMs });
-    }
-    return { items };
+    };
+    const page = await new ScheduleTable(core, fields.text('queue')).page(range, {});
+    const items = page
+      .slice(0, pageSchedules)
+      .map(({ key, value }) => summaryOf(key, value, core.clock.wallMs()));
+    return { items, next: page.length > pageSchedules ? items.at(-1)!.id : undefined };
   }),
 
   'change-schedule': withStore('write', async (fields, core) => {
-    const action = fields.oneOf('action', ['pause', 'resume']);
-    await applyToSchedule(core, fields.text('queue'), action, fields.text('id'));
+    const [queue, id] = [fields.text('queue'), fields.text('id')];
+    const action = fields.oneOf('action', ['pause', 'resume', 'delete']);
+    const table = new ScheduleTable(core, queue);
+    const check = (old: Stored | undefined): undefined =>
+      void checkSeen(fields, old && stampOfSchedule(old), `schedule "${id}"`);
+    // An edit that returns nothing deletes.
+    if (action === 'delete') await table.update(id, {}, check);
+    else {
+      check(await table.records.get(id));
+      await applyToSchedule(core, queue, action, id);
+    }
     return {};
   }),
 };
+
+/** It covers what `put()` sets, and so stays the same while the schedule pushes items. */
+const stampOfSchedule = ({ record, body }: Stored): string =>
+  stampOf([record.settings, body.toBase64()]);
+
+function summaryOf(id: string, stored: Stored, nowMs: number): ScheduleSummary {
+  const { settings, paused = false, nextMs, lastItemId, skipped } = stored.record;
+  const { cron, timeZone, everyMs } = settings.timing;
+  const { text: payload, encoding } = payloadOf(stored.body);
+  const stamp = stampOfSchedule(stored);
+  return {
+    id,
+    stamp,
+    cron,
+    timeZone,
+    everyMs,
+    paused,
+    hasEnded: afterResume(stored.record, Math.floor(nowMs)).nextMs === undefined,
+    lastItemId,
+    skipped,
+    payload,
+    encoding,
+    nextMs,
+  };
+}

@@ -2,11 +2,13 @@
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { PageFile, ReadConsolePage } from '../ports/console-page.ts';
-import type { HttpExchange } from '../ports/http.ts';
+import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
+import { sleep } from '../ports/sleep.ts';
 import { PageRequest, respondJson, respondText } from './exchange.ts';
 import { Fields } from './fields.ts';
 import { type HostNames, rejectionOf } from './guards.ts';
 import type { Failure, Rights } from './protocol.ts';
+import { Conflict } from './stamps.ts';
 
 export interface ServerOptions {
   readonly clock: Clock;
@@ -48,20 +50,66 @@ const pages: ReadonlyMap<string, string> = new Map([
   ['lab', 'lab.html'],
 ]);
 
+/**
+ * A browser has about six connections to a host, for all of its tabs. Reads hang while the store does,
+ * so only a few may, and the others are soon rejected. The application's own requests then get through.
+ */
+export const readsAtOnceMax = 3;
+const readWaitMsMax = 1_000;
+const readRetryMs = 10;
+
 export abstract class ConsoleServer {
   readonly #options: ServerOptions;
+  #reads = 0;
+  #isClosed = false;
 
   constructor(options: ServerOptions) {
     this.#options = options;
   }
 
-  /** Responds to a call, or throws the error to respond with. */
-  protected abstract call(call: ApiCall): Promise<void>;
+  /** Returns the result of a call, unless it has streamed its response. */
+  protected abstract call(call: ApiCall): Promise<unknown>;
+
+  /** Runs a call that uses the store, if the rights suffice. */
+  protected async admit(
+    { request, rights }: ApiCall,
+    needs: 'read' | 'write',
+    run: () => Promise<unknown>,
+  ): Promise<unknown> {
+    if (needs === 'write') {
+      checkWrite(rights);
+      return run();
+    }
+    const { clock } = this.#options;
+    const endMs = clock.monotonicMs() + readWaitMsMax;
+    while (this.#reads >= readsAtOnceMax) {
+      if (clock.monotonicMs() >= endMs || request.signal.aborted)
+        throw new QuorateError('too-many-requests', 'earlier reads still wait for the store');
+      await sleep(clock, readRetryMs);
+    }
+    this.#reads++;
+    try {
+      return await run();
+    } finally {
+      this.#reads--;
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** An open page would keep its connection alive, and so keep the application's server from closing. */
+  #headersFor({ request }: HttpExchange): HttpHeaders {
+    return this.#isClosed && request.version === 1 ? { connection: 'close' } : {};
+  }
 
   /** Handles one HTTP request. Never throws. */
   handle(exchange: HttpExchange): void {
     const request = new PageRequest(exchange);
-    this.#respond(request).catch((error: unknown) => respondError(request, error));
+    this.#respond(request).catch((error: unknown) =>
+      respondError(request, error, this.#headersFor(exchange)),
+    );
   }
 
   async #respond(request: PageRequest): Promise<void> {
@@ -70,7 +118,12 @@ export abstract class ConsoleServer {
     if (rejection !== undefined) return respondPlain(exchange, 403, rejection);
     const rights = await this.#options.authorize(exchange);
     if (rights !== 'read' && rights !== 'write') {
-      return respondPlain(exchange, 403, 'you do not have access to this console');
+      return respondPlain(
+        exchange,
+        403,
+        'you do not have access to this console',
+        this.#headersFor(exchange),
+      );
     }
     const { method, path: target } = exchange.request;
     const path = target.replace(/\?.*$/s, '');
@@ -104,7 +157,8 @@ export abstract class ConsoleServer {
     const isComplete = request.hasBody;
     const fields = Fields.read(await request.body);
     const rights = isComplete ? granted : await this.reauthorize(exchange);
-    return this.call({ request, name, fields, rights });
+    const result = await this.call({ request, name, fields, rights });
+    if (!request.streaming) respondJson(exchange, 200, result, this.#headersFor(exchange));
   }
 
   /** @throws QuorateError `access-denied` if the request has lost its rights since it began */
@@ -127,15 +181,20 @@ function policyOf({ text }: PageFile): string {
   return own === undefined ? pagePolicy : `${own}; frame-ancestors 'none'`;
 }
 
-function respondPlain(exchange: HttpExchange, status: number, text: string): void {
-  respondText(exchange, status, { text: `${text}\n`, type: 'text/plain; charset=utf-8' });
+function respondPlain(
+  exchange: HttpExchange,
+  status: number,
+  text: string,
+  headers: HttpHeaders = {},
+): void {
+  respondText(exchange, status, { text: `${text}\n`, type: 'text/plain; charset=utf-8', headers });
 }
 
 /** HTTP statuses that the web console or a proxy acts on. */
 const statuses: Partial<Readonly<Record<ErrorCode, number>>> = {
   'invalid-auth-token': 401,
   'user-name-empty': 401,
-  'auth-revision-old': 401,
+  'auth-revision-old': 503,
   'authentication-failed': 403,
   'access-denied': 403,
   'too-many-requests': 429,
@@ -147,10 +206,16 @@ const statuses: Partial<Readonly<Record<ErrorCode, number>>> = {
   closing: 503,
 };
 
-function respondError({ exchange, signal, streaming }: PageRequest, error: unknown): void {
+function respondError(
+  { exchange, signal, streaming }: PageRequest,
+  error: unknown,
+  headers: HttpHeaders,
+): void {
   if (signal.aborted) return;
   // The status has been sent. Reset the stream so that a partial response does not look complete.
   if (streaming) return exchange.reset('internal');
+  if (error instanceof Conflict)
+    return respondJson(exchange, 409, { code: 'conflict', message: error.message }, headers);
   const isCoded = error instanceof QuorateError;
   const code = isCoded ? error.code : 'member-failed';
   const failure: Failure = {
@@ -158,5 +223,5 @@ function respondError({ exchange, signal, streaming }: PageRequest, error: unkno
     message: error instanceof Error ? error.message : String(error),
   };
   const status = isCoded ? (statuses[error.code] ?? (error.retryable ? 503 : 400)) : 500;
-  respondJson(exchange, status, failure);
+  respondJson(exchange, status, failure, headers);
 }

@@ -1,25 +1,15 @@
 /** Queue administration that the console and `quorate queue` share. Neither knows a queue's format. */
 
 import { QuorateError } from '../base/errors.ts';
-import type { ItemState } from '../primitives/queue/lifecycle.ts';
 import { strictText } from '../store/backends/key-layout.ts';
 import type { RetryOptions } from '../store/items/options.ts';
 import { bytes } from '../store/keys/formats.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { Schedules } from '../store/stored-schedules/schedules.ts';
-
-export const itemActions = ['retry', 'cancel', 'discard'] as const;
-export type ItemAction = (typeof itemActions)[number];
+import type { ItemAction } from './item-actions.ts';
 
 type RawQueue = Queue<Uint8Array>;
-
-const statesOf: Readonly<Record<ItemAction, readonly ItemState[]>> = {
-  retry: ['failed'],
-  discard: ['completed', 'failed', 'cancelled'],
-  cancel: ['waiting', 'delayed', 'running', 'sleeping'],
-};
-const batchItems = 100;
 
 /** A payload as text, or as base64 if it is not UTF-8. */
 export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; text: string } {
@@ -33,7 +23,7 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
 /** @throws QuorateError `item-not-found` if the item is gone or in another state */
 export async function applyToItem(
   queue: RawQueue,
-  action: ItemAction,
+  action: Exclude<ItemAction, 'run-now'>,
   id: string,
   retry: Pick<RetryOptions, 'from' | 'keys'> = {},
 ): Promise<void> {
@@ -95,41 +85,6 @@ export function branchText(path: string): string {
     groups.push(`${name}${occurrence === '0' ? '' : ` #${Number(occurrence) + 1}`} › ${key}`);
   }
   return groups.join(' › ');
-}
-
-/**
- * Applies an action to the items in a state, oldest first.
- * @returns how many items changed and, if any, how many of the retried ones run no step again
- * @throws QuorateError `invalid-config` if the action does not apply to the state
- */
-export async function applyToAll(
-  queue: RawQueue,
-  action: ItemAction,
-  state: ItemState,
-): Promise<{ changed: number; runNoStep?: number }> {
-  if (!statesOf[action].includes(state)) {
-    throw new QuorateError(
-      'invalid-config',
-      `cannot ${action} ${state} items: the state must be ${statesOf[action].join(' or ')}`,
-    );
-  }
-  // Stop at the initial count, or retried items that fail again would be retried forever.
-  const limit = (await queue.counts())[state];
-  const batch: { id: string; isIdle: boolean }[] = [];
-  let changed = 0;
-  let runNoStep = 0;
-  const flush = async (): Promise<void> => {
-    const items = batch.splice(0);
-    const outcomes = await Promise.all(items.map(({ id }) => queue[action](id)));
-    changed += outcomes.filter(Boolean).length;
-    runNoStep += items.filter(({ isIdle }, at) => isIdle && outcomes[at]).length;
-  };
-  for await (const { id, retryRunsNoStep = false } of queue.list(state, { limit })) {
-    if (batch.push({ id, isIdle: action === 'retry' && retryRunsNoStep }) === batchItems)
-      await flush();
-  }
-  await flush();
-  return runNoStep > 0 ? { changed, runNoStep } : { changed };
 }
 
 export function schedulesOf(core: Core, queue: string): Schedules<Uint8Array> {

@@ -43,6 +43,13 @@ test.each(['embedded', 'server'] as const)(
     expect(await json('queue items orders failed --limit 3 --reverse')).toHaveLength(3);
     expect(await json('queue items orders failed')).toHaveLength(50);
     expect(notice).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('stops at 50 items'));
+    expect(await json('queue items orders --search ID/119 --since 1h')).toMatchObject([
+      { id: 'id/119' },
+    ]);
+    expect(await json('queue items orders failed --search stock --limit 110')).toHaveLength(110);
+    for (const filter of ['--search nothing', '--until 1h', '--since 2999-01-01'])
+      expect(await json(`queue items orders failed ${filter}`)).toEqual([]);
+    await fails('queue items orders --since 2027-13-01', 'invalid-config');
     expect(await json('queue show orders id/0')).toMatchObject({
       payload: JSON.stringify({ markup }),
       steps: [{ name: 'reserve' }],

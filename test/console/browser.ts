@@ -37,6 +37,8 @@ export function browserPages(): Pages {
       const page = await context.newPage();
       page.on('pageerror', (error) => problems.push(String(error)));
       page.on('dialog', (dialog) => {
+        // A test that expects one adds its own listener.
+        if (dialog.type() === 'confirm') return;
         problems.push(`a script has run: ${dialog.message()}`);
         void dialog.dismiss();
       });
@@ -55,3 +57,11 @@ export async function confirm(page: Page, action: string): Promise<void> {
 
 export const row = (page: Page, name: string) =>
   page.getByRole('row').filter({ has: page.getByRole('rowheader', { name }) });
+
+/** Confirms the open dialog, expects a conflict, and closes it. */
+export async function conflictOn(page: Page, action: string): Promise<void> {
+  const dialog = page.getByRole('dialog');
+  await dialog.getByRole('button', { name: action, exact: true }).click();
+  await dialog.getByText(/no longer as it was shown|modified after you opened it/).waitFor();
+  await dialog.getByRole('button', { name: /^(Cancel|Back)$/ }).click();
+}

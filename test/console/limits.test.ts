@@ -1,12 +1,7 @@
 /** The console costs nothing without viewers, and little for each viewer. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Console } from '../../src/console/console.ts';
-import {
-  itemsMax,
-  type TreeLevel,
-  type Update,
-  updateEveryMs,
-} from '../../src/console/protocol.ts';
+import { itemsMax, type TreeLevel, type Update } from '../../src/console/protocol.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import type { Clock } from '../../src/ports/clock.ts';
 import type { ExchangeEvents, HttpExchange } from '../../src/ports/http.ts';
@@ -21,19 +16,16 @@ afterAll(() => cluster?.close());
 
 /** A clock that records its timers. */
 class WatchedClock extends NodeClock {
-  readonly delaysMs: number[] = [];
   set = 0;
 
   override after(delayMs: number, callback: () => void): () => void {
     this.set++;
-    this.delaysMs.push(delayMs);
     let isSet = true;
     const end = (): void => {
       if (isSet) this.set--;
       isSet = false;
     };
-    // Skip the pause between updates: the test only checks that it was requested.
-    const cancel = super.after(delayMs === updateEveryMs ? 0 : delayMs, () => {
+    const cancel = super.after(delayMs, () => {
       end();
       callback();
     });
@@ -98,35 +90,21 @@ class Call {
   leave(): void {
     this.#events?.closed(false);
   }
-
-  get updates(): Update[] {
-    const events = this.text.split('\n\n').slice(0, -1);
-    return events.map((event) => JSON.parse(event.replace('data: ', '')) as Update);
-  }
 }
 
-test('the console sends live updates at most once a second, and runs no timers when nobody is viewing it', async () => {
+test('the console collects the reports of all members, and runs no timers when nobody is viewing it', async () => {
   const clock = new WatchedClock();
   const other = new WatchedClock();
   const watched = consoleOn(0, clock);
   const neighbour = consoleOn(1, other);
   expect(clock.set + other.set).toBe(0);
 
-  const viewers = [new Call(watched, 'live', {}), new Call(watched, 'live', {})];
-  for (const viewer of viewers) {
-    await until('several updates', () => viewer.updates.length >= 3);
-    await until('both members to report', () => viewer.updates.at(-1)?.reports.length === 2);
-  }
-  expect(watched.viewers).toBe(2);
-  expect(updateEveryMs).toBe(1_000);
-  // There is one such pause between any two updates of a viewer.
-  const pauses = clock.delaysMs.filter((delayMs) => delayMs === updateEveryMs).length;
-  const sent = viewers.reduce((sum, { updates }) => sum + updates.length, 0);
-  expect(sent).toBeLessThanOrEqual(pauses + viewers.length);
-
-  for (const viewer of viewers) viewer.leave();
+  await until('both members to report', async () => {
+    const call = new Call(watched, 'live', {});
+    await until('an answer', () => call.ended);
+    return (JSON.parse(call.text) as Update).reports?.length === 2;
+  });
   await until('all timers are over', () => clock.set + other.set === 0);
-  expect(watched.viewers).toBe(0);
   watched.close();
   neighbour.close();
 });

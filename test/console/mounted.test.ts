@@ -3,12 +3,17 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { MachinePart, MachineState, Session } from '../../src/console/protocol.ts';
+import type {
+  MachinePart,
+  MachineState,
+  Paged,
+  Session,
+  StoredMachine,
+} from '../../src/console/protocol.ts';
 import { consoleListener, type Rights } from '../../src/console.ts';
 import { machine, map, type TestCluster, testCluster } from '../../src/index.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { memoryStore, openStore, type Store } from '../../src/store.ts';
-import { until } from '../processes/waiting.ts';
 
 let directory: Awaited<ReturnType<typeof temporaryDirectory>>;
 let store: Store;
@@ -96,72 +101,15 @@ test('can be mounted in Express before or after a body parser', async () => {
   listener.close();
 });
 
-test('browsers that disconnect during earlier middleware do not use up the viewer limit', async () => {
+test("after close(), an open page does not keep the application's server open", async () => {
   const listener = consoleListener({ store, authorize: () => 'read' });
-  const application = express().use(express.json());
-  let abandoned = 0;
-  application.use('/abandoned', (request, response) => {
-    response.once('close', () => {
-      listener(request, response);
-      abandoned++;
-    });
-    request.socket.destroy();
-  });
-  const served = await serve(application.use(listener));
-  for (let i = 0; i < 110; i++)
-    await expect(served.ask('/abandoned/api/live', {})).rejects.toThrow('fetch failed');
-  await until('the abandoned requests', () => abandoned === 110);
-  const live = await served.ask('/api/live', {});
-  expect(live.status).toBe(200);
-  await live.body!.cancel();
-  served.close();
-  listener.close();
-});
-
-/** A listener that holds each stream back while it is authorized again, before it opens. */
-function gatedListener() {
-  const held: (() => void)[] = [];
-  let isHolding = true;
-  const seen = new WeakSet<object>();
-  const listener = consoleListener({
-    store,
-    async authorize(request) {
-      if (isHolding && seen.has(request)) await new Promise<void>((resolve) => held.push(resolve));
-      seen.add(request);
-      return 'read' as const;
-    },
-  });
-  onTestFinished(() => listener.close());
-  const release = (): void => {
-    isHolding = false;
-    for (const resume of held) resume();
-  };
-  return { listener, held, release };
-}
-
-test('the viewer limit holds when browsers connect at the same time', async () => {
-  const { listener, held, release } = gatedListener();
   const served = await serve(listener);
   onTestFinished(served.close);
-  const requests = Array.from({ length: 105 }, () => served.ask('/api/live', {}));
-  await until('all requests to arrive', () => held.length === 105);
-  release();
-  const statuses = (await Promise.all(requests)).map(({ status }) => status).sort();
-  expect(statuses).toEqual([...Array(100).fill(200), ...Array(5).fill(429)]);
-});
-
-test("browsers that connect during or after close() do not keep the application's server open", async () => {
-  const { listener, held, release } = gatedListener();
-  const served = await serve(listener);
-  onTestFinished(served.close);
-  const during = served.ask('/api/live', {});
-  await until('the request to arrive', () => held.length === 1);
+  const connectionOf = async (name: string) =>
+    (await served.ask(`/api/${name}`, {})).headers.get('connection');
+  expect(await connectionOf('live')).toBe('keep-alive');
   listener.close();
-  release();
-  for (const response of [await during, await served.ask('/api/live', {})]) {
-    expect(response.headers.get('connection')).toBe('close');
-    expect(await response.text()).toMatch(/^data: .*\n\n$/);
-  }
+  for (const name of ['session', 'live', 'key']) expect(await connectionOf(name)).toBe('close');
 });
 
 test('shows and edits the keys of a store without a member, within the granted rights', async () => {
@@ -177,20 +125,12 @@ test('shows and edits the keys of a store without a member, within the granted r
   expect(await call('add-member')).toMatchObject({ code: 'unknown-command' });
 
   rights = 'write';
-  const live = await served.ask('/api/live', { watch: [{ key: btoa('k'), end: '' }] });
   expect(await call('put', put)).toMatchObject({ done: true });
   expect(await call('put', put)).toMatchObject({ done: false });
   await memory.put('k', 'second');
   expect(await call('history', { key: btoa('k') })).toMatchObject({
     changes: [{ value: btoa('second') }, { value: btoa('first') }],
   });
-  let updates = '';
-  for await (const text of live.body!.pipeThrough(new TextDecoderStream())) {
-    updates += text;
-    // Revoking access ends the stream, and so this loop.
-    if (updates.includes(btoa('second'))) rights = 'none';
-  }
-  expect(updates).toContain(btoa('first'));
   served.close();
   listener.close();
   await memory.close();
@@ -241,6 +181,8 @@ test("the console shows a typed state machine's state, page by page, and the cha
   const rest = (await ask('machine-part', { group: 'stock', part: 'left', from })) as MachinePart;
   expect(rest.entries).toHaveLength(50);
   expect(rest.entries.at(-1)).toEqual({ key: '"t249"', value: '249' });
+  const found = await ask('machine-part', { group: 'stock', part: 'left', key: 't007 ' });
+  expect(found).toEqual({ entries: [{ key: '"t007"', value: '7' }] });
   const note = await ask('machine-part', { group: 'stock', part: 'note' });
   expect(note).toEqual({ entries: [{ value: '"open"' }] });
   served.close();
@@ -266,7 +208,7 @@ test("lists the store's machines, and pages through their decoded entries", asyn
   onTestFinished(served.close);
   const ask = async (name: string, fields: object) =>
     (await served.ask(`/api/${name}`, fields)).json();
-  const listed = (await ask('store-machines', {})) as { name: string; bytes: number }[];
+  const listed = ((await ask('store-machines', {})) as Paged<StoredMachine>).items;
   expect(listed.map(({ name }) => name).sort()).toEqual(['stock', 'stock/2']);
   const stock = listed.find(({ name }) => name === 'stock')!;
   expect(stock).toMatchObject({
@@ -281,6 +223,11 @@ test("lists the store's machines, and pages through their decoded entries", asyn
   const read = (part: string, from?: string) =>
     ask('store-machine-part', { machine: 'stock', part, from }) as Promise<MachinePart>;
   expect((await read('note')).entries).toEqual([{ key: '0', value: '"<b>open</b>"' }]);
+  const lookUp = async (key: string) =>
+    ((await ask('store-machine-part', { machine: 'stock', part: 'a/b', key })) as MachinePart)
+      .entries;
+  expect(await lookUp('249')).toMatchObject([{ key: '249' }]);
+  for (const key of ['250', '"249"', '{', '[{}]']) expect(await lookUp(key)).toEqual([]);
   const keys: unknown[] = [];
   for (let page = await read('a/b'); ; page = await read('a/b', page.next)) {
     keys.push(...page.entries.map(({ key }) => Number(key)));

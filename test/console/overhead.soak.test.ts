@@ -2,9 +2,11 @@
  * Measures the console's overhead and latency, with a viewer on five members under load and with a
  * million keys. Results depend on the machine, so run it on an idle one. The numbers are printed.
  */
+
 import { readFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
-import { itemsMax, type TreeLevel } from '../../src/console/protocol.ts';
+import { itemsMax, type TreeLevel, updateEveryMs } from '../../src/console/protocol.ts';
 import { QuorateCluster } from '../etcd/quorate-process.ts';
 import { base64 } from './cluster.ts';
 
@@ -53,12 +55,15 @@ async function cpuMicrosOfPut(): Promise<number> {
   return ((cpuMs() - before) * 1000) / count;
 }
 
-/** Streams the overview until `signal` fires, and returns the number of bytes received. */
+/** Polls the overview as a page does, until `signal` fires, and returns the number of bytes received. */
 async function watchOverview(signal: AbortSignal): Promise<number> {
   let size = 0;
   try {
-    const { body } = await post('ui/api/live', {}, signal);
-    for await (const part of body!) size += part.length;
+    for (;;) {
+      for (const name of ['session', 'live', 'space'])
+        size += (await (await post(`ui/api/${name}`, {}, signal)).text()).length;
+      await setTimeout(updateEveryMs, undefined, { signal });
+    }
   } catch (error) {
     if (!signal.aborted) throw error;
   }

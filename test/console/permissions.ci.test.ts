@@ -128,6 +128,10 @@ test('users and roles can be created in the console, and are enforced there', as
     await dialog.getByLabel('Password').fill(`of ${name}`);
     await answer('Create');
   }
+  await page.getByRole('button', { name: 'Turn on' }).click();
+  await dialog.getByRole('button', { name: 'Turn on' }).click();
+  await dialog.getByText('First grant the role root to the user root.').waitFor();
+  await answer('Cancel');
   await page.getByRole('button', { name: 'Add role' }).click();
   await dialog.getByLabel('Name').fill('reader');
   await answer('Create');
@@ -152,6 +156,7 @@ test('users and roles can be created in the console, and are enforced there', as
   await reader.getByRole('treeitem', { name: 'plan' }).click();
   await reader.getByText('ship').waitFor();
   expect(await reader.getByRole('treeitem', { name: 'other' }).count()).toBe(0);
+  expect(await reader.getByRole('button', { name: /Edit|Delete|New key/ }).count()).toBe(0);
   expect(await reader.getByRole('link', { name: 'Access' }).count()).toBe(0);
   await reader.getByRole('link', { name: 'Overview' }).click();
   await reader.getByRole('rowheader', { name: 'm3' }).waitFor();
@@ -165,7 +170,7 @@ test('users and roles can be created in the console, and are enforced there', as
   await reader.getByRole('link', { name: 'Locks and jobs' }).click();
   await denialIn('Scheduled jobs').waitFor();
   await reader.getByRole('heading', { name: 'Leases' }).waitFor();
-  // The UI may offer actions that the roles forbid, because the store enforces them.
+  // The store enforces the roles, whatever the page offers.
   const authorization = String(await reader.evaluate("sessionStorage.getItem('quorate-token')"));
   const ask = async (name: string, fields: object): Promise<number> => {
     const headers = { 'content-type': 'application/json', authorization };
@@ -177,7 +182,7 @@ test('users and roles can be created in the console, and are enforced there', as
   const refused = await Promise.all([
     ask('put', { key, value: '', modRevision: 0 }),
     ask('key', { key }),
-    ask('access', {}),
+    ask('users', {}),
     ask('add-user', { name: 'eve', password: 'x' }),
     ask('snapshot', {}),
     ask('machines', {}),

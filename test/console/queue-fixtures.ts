@@ -13,7 +13,7 @@ import { patientStore, until } from '../processes/waiting.ts';
 
 export const markup = '<img src=x onerror=alert(1)>';
 
-const logger: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger };
+export const logger: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger };
 
 export interface Deployment {
   readonly store: Store;
@@ -47,7 +47,7 @@ export async function deploy(
   return { store, url: await mount(store), flags: ['--member', listen] };
 }
 
-async function mount(store: Store): Promise<string> {
+export async function mount(store: Store): Promise<string> {
   const listener = consoleListener({
     store,
     authorize: ({ url }) => (url?.startsWith('/read-only/') ? 'read' : 'write'),
@@ -135,4 +135,15 @@ export async function refundedOrder(store: Store): Promise<string[]> {
   await orders.push(null, { id: 'o' });
   await until('the order to fail', async () => (await orders.counts()).failed === 1);
   return keys;
+}
+
+/** Calls the API of the console at `url`. */
+export async function call(url: string, method: string, fields = {}, authorization = '') {
+  const headers = { 'content-type': 'application/json', authorization };
+  const response = await fetch(`${url}api/${method}`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify(fields),
+  });
+  return (await response.json()) as Record<string, unknown>;
 }

@@ -5,8 +5,9 @@ import type { ItemDetails } from '../../src/console/queue-protocol.ts';
 import { putRequest } from '../../src/mvcc/make-request.ts';
 import type { Core } from '../../src/store/runtime/core.ts';
 import { until } from '../processes/waiting.ts';
-import { browserPages, confirm, row } from './browser.ts';
+import { browserPages, confirm, conflictOn, row } from './browser.ts';
 import {
+  call,
   deploy,
   failedQueue,
   idleJob,
@@ -21,16 +22,6 @@ const name = 'orders/é?';
 async function act(page: Page, action: string): Promise<void> {
   await page.getByRole('button', { name: action, exact: true }).click();
   await confirm(page, action);
-}
-
-async function call(url: string, method: string, fields = {}, authorization = '') {
-  const headers = { 'content-type': 'application/json', authorization };
-  const response = await fetch(`${url}api/${method}`, {
-    method: 'POST',
-    headers,
-    body: JSON.stringify(fields),
-  });
-  return (await response.json()) as Record<string, unknown>;
 }
 
 const kinds = ['thread', 'connected'] as const;
@@ -65,11 +56,12 @@ test.each(kinds)(
     expect(await queue.get(id)).toMatchObject({ state: 'cancelled' });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
     await page.getByRole('link', { name: 'Close' }).click();
-    await page.getByLabel('Find by ID').fill(id === 'id/9' ? 'id/8' : 'id/9');
+    await page.getByLabel('Search items').fill(id === 'id/9' ? 'id/8' : 'id/9');
     await page.keyboard.press('Enter');
     await act(page, 'Discard');
     await page.getByText('This item does not exist').waitFor();
     await page.getByRole('link', { name: 'Close' }).click();
+    await page.getByRole('button', { name: 'Close search' }).click();
     await act(page, 'Retry all');
     await page.getByRole('link', { name: 'Waiting 21' }).click();
     await act(page, 'Cancel all');
@@ -108,6 +100,17 @@ test('the console finds a queue that has only schedules, and pages, pauses and r
     await confirm(page, action);
     expect(await schedules.get('user/17')).toMatchObject({ paused });
   }
+  await row(page, 'user/17').getByRole('button', { name: 'Delete' }).click();
+  await schedules.put('user/17', 'another payload', { everyMs: 3_600_000, endAt: new Date(1e12) });
+  await conflictOn(page, 'Delete');
+  await row(page, 'user/17').getByText('"another payload"').waitFor();
+  await schedules.pause('user/17');
+  expect(await call(url, 'queue-schedules', { queue: name, prefix: 'user/17' })).toMatchObject({
+    items: [{ paused: true, hasEnded: true }],
+  });
+  expect(await row(page, 'user/17').getByRole('button').allInnerTexts()).toEqual(['Delete']);
+  await act(page, 'Delete');
+  expect(await schedules.get('user/17')).toBeUndefined();
   await call(`${url}read-only/`, 'change-schedule', { queue: name, id: markup, action: 'pause' });
   expect(await schedules.get(markup)).toMatchObject({ paused: false });
 });
@@ -218,6 +221,8 @@ test("managing failed queue items in the console does not call finalize(), which
     'change-items',
     'change-queue',
     'send-event',
+    'push-item',
+    'purge-items',
     'run-job',
     'delete-job',
   ]) {
@@ -240,7 +245,7 @@ test('pages through queues and truncates large payloads', async () => {
   const [id] = await store.queue(name).pushMany(large);
   const listed = await call(url, 'queue-items', { queue: name, state: 'waiting' });
   expect(listed).not.toHaveProperty('next');
-  expect(JSON.stringify(listed).length).toBeLessThan(5_000);
+  expect(JSON.stringify(listed).length).toBeLessThan(6_000);
   expect(await call(url, 'queue-item', { queue: name, id })).toMatchObject({
     truncated: true,
     encoding: 'utf8',

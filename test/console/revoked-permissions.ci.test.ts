@@ -34,23 +34,6 @@ async function mounted(call: string) {
   return { store, authorize, request, send };
 }
 
-test.each([
-  ['returns none', (): Rights => 'none'],
-  [
-    'throws',
-    (): Rights => {
-      throw new Error('no session');
-    },
-  ],
-])('a stream of live updates ends when the authorize() callback later %s', async (_, revoked) => {
-  const { store, authorize, send } = await mounted('live');
-  const response = await send({ watch: [{ key: btoa('s/'), end: btoa('s0') }] });
-  expect(response.statusCode).toBe(200);
-  authorize.mockImplementation(revoked);
-  await store.put('s/later', 'value');
-  expect(await text(response)).not.toContain(btoa('s/later'));
-});
-
 test("a write is rejected if the user loses write access between the request's headers and its body", async () => {
   const { store, authorize, request, send } = await mounted('put');
   request.flushHeaders();

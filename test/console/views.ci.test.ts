@@ -124,14 +124,14 @@ test('shows locks with their waiters, and revokes leases', async () => {
   const page = await pages.open(cluster.page('locks'));
   const [holder, waiting] = [BigInt(first).toString(16), BigInt(later).toString(16)];
   const lock = page.getByRole('row').filter({ hasText: 'printer' }).first();
-  await lock.getByRole('listitem').filter({ hasText: waiting }).waitFor();
-  await lock.getByRole('link', { name: holder }).waitFor();
+  await lock.getByRole('cell').nth(1).getByText(waiting).waitFor();
+  await lock.getByRole('cell').first().getByRole('link', { name: holder }).waitFor();
   const lease = page.getByRole('row').filter({ has: page.getByRole('button', { name: 'Revoke' }) });
   await lease.filter({ hasText: holder }).getByRole('button', { name: 'Revoke' }).click();
   await confirm(page, 'Revoke');
   await second;
-  await lock.getByRole('listitem').waitFor({ state: 'detached' });
-  await lock.getByRole('link', { name: waiting }).waitFor();
+  await lock.getByRole('cell').nth(1).getByText('none').waitFor();
+  await lock.getByRole('cell').first().getByRole('link', { name: waiting }).waitFor();
 });
 
 test('disarms an alarm, downloads a snapshot and compacts history', async () => {

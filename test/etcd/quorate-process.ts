@@ -27,6 +27,7 @@ export class QuorateProcess {
   readonly endpoint: string;
   readonly args: readonly string[];
   readonly #nodeFlags: readonly string[];
+  readonly #program: string;
   #child: ChildProcess;
   #log = '';
   /** Resolves once the process has ended and its output is complete. */
@@ -37,7 +38,9 @@ export class QuorateProcess {
     endpoint: string,
     args: readonly string[],
     nodeFlags: readonly string[] = [],
+    program = programPath,
   ) {
+    this.#program = program;
     this.#nodeFlags = nodeFlags;
     this.name = name;
     this.endpoint = endpoint;
@@ -94,7 +97,7 @@ export class QuorateProcess {
 
   #spawn(): ChildProcess {
     const env = { PATH: process.env.PATH };
-    const args = [...v8Flags, ...this.#nodeFlags, programPath, 'serve', ...this.args];
+    const args = [...v8Flags, ...this.#nodeFlags, this.#program, 'serve', ...this.args];
     const child = spawn(process.execPath, args, { env });
     for (const stream of [child.stdout!, child.stderr!]) {
       stream.on('data', (bytes: Buffer) => {
@@ -113,13 +116,17 @@ export class QuorateCluster {
   readonly #peers: string[] = [];
   #electionFlags: readonly string[] = [];
   #nodeFlags: readonly string[] = [];
+  #programs: readonly (string | undefined)[] = [];
 
+  /** @param programs the CLI of each member that runs another build */
   static async start(
     count: number,
     flags: readonly string[] = [],
     nodeFlags: readonly string[] = [],
+    programs: readonly (string | undefined)[] = [],
   ): Promise<QuorateCluster> {
     const cluster = new QuorateCluster();
+    cluster.#programs = programs;
     cluster.#nodeFlags = nodeFlags;
     cluster.#electionFlags = flags.filter((flag) => flag.startsWith('--election-timeout='));
     const ports = await freePorts(2 * count);
@@ -184,6 +191,12 @@ export class QuorateCluster {
       ...['--initial-cluster', this.#peers.join(), '--initial-cluster-state', state],
       ...flags,
     ];
-    return new QuorateProcess(name, `127.0.0.1:${client}`, args, this.#nodeFlags);
+    return new QuorateProcess(
+      name,
+      `127.0.0.1:${client}`,
+      args,
+      this.#nodeFlags,
+      this.#programs[this.members.length],
+    );
   }
 }

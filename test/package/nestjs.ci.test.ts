@@ -99,7 +99,6 @@ describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
         async () => (await (await fetch(url())).text()) === 'reports: 1\n',
       );
 
-      // This stream stays open, so the application only exits if it closes the console.
       const headers = { 'content-type': 'application/json' };
       const live = await fetch(`${url()}console/api/live`, { method: 'POST', headers, body: '{}' });
       expect(live.status).toBe(200);

@@ -1,53 +1,45 @@
-/** Buttons that change something after a confirmation. A read-only console does not show them. */
-import { signal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
-import { refresh } from '../state/query.ts';
-import { mayWrite } from '../state/session.ts';
-import { Dialog } from './dialog.tsx';
+/** Buttons that open a dialog. Their callers show them only to a user who may take the action. */
+import type { ComponentChildren } from 'preact';
+import { Dialog, type DialogProps, openDialog } from './dialog.tsx';
 
-interface Action {
+interface ButtonProps {
   readonly label: string;
-  readonly title: string;
-  readonly explanation: string;
-  readonly dismiss?: string | undefined;
-  readonly isDangerous?: boolean;
   readonly isPlain?: boolean;
-  readonly run: () => Promise<unknown>;
 }
 
-/** Captured on click, so a live update cannot change or remove what the user is confirming. */
-const pending = signal<Action | undefined>(undefined);
-
-function close(): void {
-  pending.value = undefined;
-}
-
-export function ActionButton(action: Action) {
-  if (!mayWrite.value) return null;
-  const open = (): void => {
-    pending.value = action;
-  };
+/** @param children the dialog, as it is at the time of the click */
+export function DialogButton({
+  label,
+  isPlain,
+  children,
+}: ButtonProps & { readonly children: ComponentChildren }) {
   return (
-    <button type="button" class={action.isPlain ? 'button plain' : 'button'} onClick={open}>
-      {action.label}
+    <button
+      type="button"
+      class={isPlain ? 'button plain' : 'button'}
+      onClick={() => openDialog(children)}
+    >
+      {label}
     </button>
   );
 }
 
-export function Confirmation() {
-  useEffect(() => close, []);
-  if (pending.value === undefined) return null;
-  const { label, title, explanation, dismiss, isDangerous = false, run } = pending.value;
+interface Action
+  extends ButtonProps,
+    Pick<DialogProps, 'title' | 'dismiss' | 'isDangerous' | 'run'> {
+  readonly explanation: string;
+  /** What the action applies to. */
+  readonly children?: ComponentChildren;
+}
+
+/** An action that needs only a confirmation. */
+export function ActionButton({ label, isPlain = false, explanation, children, ...dialog }: Action) {
   return (
-    <Dialog
-      title={title}
-      action={label}
-      dismiss={dismiss}
-      isDangerous={isDangerous}
-      run={() => run().finally(refresh)}
-      close={close}
-    >
-      <p>{explanation}</p>
-    </Dialog>
+    <DialogButton label={label} isPlain={isPlain}>
+      <Dialog action={label} {...dialog}>
+        {children}
+        <p>{explanation}</p>
+      </Dialog>
+    </DialogButton>
   );
 }

@@ -1,7 +1,14 @@
-/** A modal form, built on the native dialog element. */
-import type { ComponentChildren } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { CallError } from '../state/server.ts';
+/**
+ * The page's one modal form. It is opened with the data of the click, so a live update cannot change or
+ * remove what the operator is confirming.
+ */
+import { effect, signal } from '@preact/signals';
+import { type ComponentChildren, Fragment } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { agreesToDiscard, hasDialogDraft } from '../state/drafts.ts';
+import { refresh } from '../state/live.ts';
+import { session, visit } from '../state/session.ts';
+import { actionProblemText } from '../words/problems.ts';
 import { words } from '../words/words.ts';
 import { Notice } from './basics.tsx';
 
@@ -12,49 +19,94 @@ export interface DialogProps {
   /** Replaces "Cancel" where that could be mistaken for the action. */
   readonly dismiss?: string | undefined;
   readonly isDangerous?: boolean;
-  /** Performs the action. If it throws, the dialog shows the error and stays open. */
+  /** Performs the action. The dialog stays open if it throws, or returns `'stay'`. */
   readonly run: () => Promise<unknown>;
-  readonly close: () => void;
   readonly children: ComponentChildren;
-  /** Shown after the action succeeds. Without it, the dialog closes. */
+  /** Replaces the form once the action is done. */
   readonly done?: ComponentChildren;
 }
 
+const current = signal<{ readonly content: ComponentChildren } | undefined>(undefined);
+
+/** @param content a {@link Dialog}, or a component that renders one */
+export function openDialog(content: ComponentChildren): void {
+  current.value = { content };
+}
+
+function close(): void {
+  current.value = undefined;
+  hasDialogDraft.value = false;
+}
+
+/** Returns whether it was closed. */
+function closeUnlessTyped(): boolean {
+  if (hasDialogDraft.value && !agreesToDiscard()) return false;
+  close();
+  return true;
+}
+
+window.addEventListener('hashchange', closeUnlessTyped);
+effect(() => {
+  void visit.value;
+  close();
+});
+// Without access, only a draft stays, out of sight, for the user's next login.
+effect(() => {
+  if (session.value === undefined && !hasDialogDraft.peek()) close();
+});
+
+export function OpenDialog() {
+  return <Fragment key={current.value}>{current.value?.content}</Fragment>;
+}
+
 export function Dialog(props: DialogProps) {
-  const { title, action, isDangerous = false, run, close, children, done } = props;
+  const { title, action, isDangerous = false, run, children, done } = props;
   const text = words.value;
   const dialog = useRef<HTMLDialogElement>(null);
+  const own = useRef(current.peek()).current;
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const isDone = done !== undefined && done !== false;
-  useEffect(() => dialog.current?.showModal(), []);
+  const hasAccess = session.value !== undefined;
+  useLayoutEffect(() => {
+    const element = dialog.current!;
+    if (hasAccess) element.showModal();
+    // Closing gives the focus back to the button that opened it.
+    return () => element.close();
+  }, [hasAccess]);
+  const onEscape = (): void => {
+    if (current.value === own && hasAccess && !closeUnlessTyped()) dialog.current!.showModal();
+  };
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
+    if (isBusy) return;
     setBusy(true);
     setProblem('');
     try {
-      await run();
-      if (done === undefined) close();
+      if ((await run()) !== 'stay' && current.value === own) close();
     } catch (error) {
-      setProblem(text.failed(problemOf(error)));
+      setProblem(actionProblemText(error));
     }
     setBusy(false);
+    refresh();
+  };
+  const onInput = ({ target }: Event): void => {
+    if ((target as Element).matches('textarea, input.input')) hasDialogDraft.value = true;
   };
   return (
-    <dialog ref={dialog} class="dialog" aria-label={title} onClose={close}>
-      <form onSubmit={(event) => void submit(event)}>
+    <dialog ref={dialog} class="dialog" aria-label={title} onClose={onEscape}>
+      <form onSubmit={(event) => void submit(event)} onInput={onInput}>
         <h2>{title}</h2>
-        {isDone ? done : children}
+        {done || children}
         {problem !== '' && <Notice kind="bad">{problem}</Notice>}
         <div class="ending">
           <button type="button" class="button" onClick={close}>
-            {isDone ? text.close : (props.dismiss ?? text.cancel)}
+            {done ? text.close : (props.dismiss ?? text.cancel)}
           </button>
-          {!isDone && (
+          {!done && (
             <button
               type="submit"
               class={`button main ${isDangerous ? 'danger' : ''}`}
-              disabled={isBusy}
+              aria-disabled={isBusy}
             >
               {action}
             </button>
@@ -63,10 +115,4 @@ export function Dialog(props: DialogProps) {
       </form>
     </dialog>
   );
-}
-
-/** A human-readable message for an error. */
-export function problemOf(error: unknown): string {
-  if (error instanceof CallError) return error.message || error.code;
-  return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,7 @@
 /** Labelled form fields. */
+import { useState } from 'preact/hooks';
+import { bytesOfLine } from '../state/bytes.ts';
+import { words } from '../words/words.ts';
 
 interface FieldProps {
   readonly label: string;
@@ -106,4 +109,20 @@ export function Select<Name extends string>({
       </select>
     </label>
   );
+}
+
+/** A key's name as it is typed. A backslash is a backslash, unless escapes are chosen. */
+export function useKeyField(label: string, { initial = '', required = true } = {}) {
+  const [typed, setTyped] = useState(initial);
+  // An initial name is one as `lineOf` shows it.
+  const [hasEscapes, setEscapes] = useState(initial.includes('\\'));
+  const field = (
+    <>
+      <TextField label={label} value={typed} change={setTyped} isCode required={required} />
+      {typed.includes('\\') && (
+        <Check label={words.value.useEscapes} checked={hasEscapes} change={setEscapes} />
+      )}
+    </>
+  );
+  return [hasEscapes ? bytesOfLine(typed) : new TextEncoder().encode(typed), field] as const;
 }

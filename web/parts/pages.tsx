@@ -1,53 +1,64 @@
-/** A live listing with Previous and Next buttons. */
+/** A live listing with its total, and Previous and Next buttons. */
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
-import type { Paged } from '../../src/console/queue-protocol.ts';
+import { useEffect, useState } from 'preact/hooks';
+import type { Listed, Paged } from '../../src/console/protocol.ts';
 import { useQuery } from '../state/query.ts';
-import { words } from '../words/words.ts';
-import { Notice } from './basics.tsx';
+import type { Fields } from '../state/server.ts';
+import { numberText, words } from '../words/words.ts';
+import { QueryProblem } from './query-problem.tsx';
+
+/** When `fields` change, change the component's `key` to return to the first page. */
+export function usePages<Page extends Paged<unknown>>(call: string, fields: Fields = {}) {
+  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const query = useQuery<Page>(call, { ...fields, cursor: cursors.at(-1) });
+  const isPastEnd = cursors.length > 0 && query.value?.items.length === 0;
+  useEffect(() => {
+    if (isPastEnd) setCursors([]);
+  }, [isPastEnd]);
+  return { ...query, value: isPastEnd ? undefined : query.value, cursors, setCursors };
+}
 
 interface PagesProps<Item> {
-  readonly call: string;
-  /**
-   * Request arguments. When they change, change the component's `key` to return to the first page.
-   */
-  readonly fields?: Readonly<Record<string, unknown>>;
+  readonly pages: ReturnType<typeof usePages<Paged<Item>>>;
   readonly empty: string;
   readonly children: (items: readonly Item[]) => ComponentChildren;
 }
 
-export function Pages<Item>({ call, fields, empty, children }: PagesProps<Item>) {
+export function Pages<Item>({ pages, empty, children }: PagesProps<Item>) {
   const text = words.value;
-  const [cursors, setCursors] = useState<readonly string[]>([]);
-  const { value, problem } = useQuery<Paged<Item>>(call, { ...fields, cursor: cursors.at(-1) });
-  const { items = [], next } = value ?? {};
+  const { value, problem, cursors, setCursors } = pages;
+  const { items = [], next, total } = value ?? {};
+  // A disabled button would lose the keyboard's focus.
+  const button = (label: string, to: readonly string[] | undefined) => (
+    <button type="button" class="button" aria-disabled={!to} onClick={() => to && setCursors(to)}>
+      {label}
+    </button>
+  );
+  const isLoading = value === undefined && problem === undefined;
   return (
     <>
-      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      <QueryProblem problem={problem} />
       {items.length > 0 && children(items)}
       {items.length === 0 && problem === undefined && (
-        <p class="empty">{value === undefined ? text.loading : empty}</p>
+        <p class="empty">{isLoading ? text.loading : empty}</p>
       )}
       {(cursors.length > 0 || next !== undefined) && (
         <div class="tools">
-          <button
-            type="button"
-            class="button"
-            disabled={cursors.length === 0}
-            onClick={() => setCursors(cursors.slice(0, -1))}
-          >
-            {text.previous}
-          </button>
-          <button
-            type="button"
-            class="button"
-            disabled={next === undefined}
-            onClick={() => setCursors([...cursors, next!])}
-          >
-            {text.next}
-          </button>
+          {button(text.previous, cursors.length > 0 ? cursors.slice(0, -1) : undefined)}
+          {button(text.next, next === undefined ? undefined : [...cursors, next])}
+          <span class="soft">
+            {text.page(cursors.length + 1)}
+            {total !== undefined &&
+              ` · ${text.ofTotal(numberText(items.length), numberText(total))}`}
+          </span>
         </div>
       )}
     </>
   );
+}
+
+/** Says how much of a list within a row is left out. */
+export function Omitted({ list: { items, total } }: { readonly list: Listed<unknown> }) {
+  if (total <= items.length) return null;
+  return <li class="soft">{words.value.andMore(numberText(total - items.length))}</li>;
 }

@@ -1,5 +1,6 @@
-/** Says why a section that loads by itself has no current data. */
+/** Says why a section that loads by itself has no data. */
 import type { CallError } from '../state/server.ts';
+import { problemText } from '../words/problems.ts';
 import { words } from '../words/words.ts';
 import { Notice } from './basics.tsx';
 
@@ -7,5 +8,5 @@ export function QueryProblem({ problem }: { readonly problem: CallError | undefi
   if (problem === undefined) return null;
   // A user with limited roles is denied on every visit, which is no reason for an alert.
   if (problem.code === 'access-denied') return <Notice>{words.value.notPermitted}</Notice>;
-  return <Notice kind="bad">{problem.message}</Notice>;
+  return <Notice kind="bad">{problemText(problem)}</Notice>;
 }

@@ -1,7 +1,7 @@
 /** Converts keys and values between bytes, base64 and editable text. */
 import type { Base64 } from '../../src/console/protocol.ts';
 
-const decoder = new TextDecoder('utf-8', { fatal: true });
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
 export function bytesOf(base64: Base64): Uint8Array {
@@ -27,17 +27,19 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Formats bytes as one line of text, with `\xNN` for non-text bytes and `\\` for a backslash. */
+/**
+ * Formats bytes as one line of text, which differs visibly for different bytes. It has `\xNN` for bytes
+ * that are not text or show nothing, and `\\` for a backslash.
+ */
 export function lineOf(bytes: Uint8Array): string {
   const text = textOf(bytes);
-  if (text !== undefined && !/[\n\r\t\\]/.test(text)) return text;
-  if (text !== undefined) return text.replace(/[\\\n\r\t]/g, (found) => escapes[found]!);
+  if (text !== undefined) return text.replace(/[\\\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escapeOf);
   return Array.from(bytes, (byte) =>
     byte === 0x5c
       ? '\\\\'
       : byte >= 0x20 && byte < 0x7f
         ? String.fromCharCode(byte)
-        : `\\x${byte.toString(16).padStart(2, '0')}`,
+        : hexEscape(byte),
   ).join('');
 }
 
@@ -48,6 +50,11 @@ const escapes: Readonly<Record<string, string>> = {
   '\t': '\\t',
 };
 
+const hexEscape = (byte: number): string => `\\x${byte.toString(16).padStart(2, '0')}`;
+
+export const escapeOf = (character: string): string =>
+  escapes[character] ?? Array.from(encoder.encode(character), hexEscape).join('');
+
 /** The inverse of {@link lineOf}. */
 export function bytesOfLine(line: string): Uint8Array {
   const parts = line.split(/(\\(?:\\|n|r|t|x[0-9a-fA-F]{2}))/);
@@ -57,8 +64,4 @@ export function bytesOfLine(line: string): Uint8Array {
     return [part === '\\n' ? 10 : part === '\\r' ? 13 : part === '\\t' ? 9 : 0x5c];
   });
   return Uint8Array.from(bytes);
-}
-
-export function joined(...parts: readonly Uint8Array[]): Uint8Array {
-  return Uint8Array.from(parts.flatMap((part) => [...part]));
 }

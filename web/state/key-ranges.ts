@@ -1,8 +1,11 @@
-/** The key ranges that the user can read, and the folder separator. */
+/** The key ranges that the user can read and write, and the folder separator. */
 import { computed, signal } from '@preact/signals';
+import { compareBytes } from '../../src/base/compare-bytes.ts';
 import type { Base64 } from '../../src/console/protocol.ts';
+import { KeyIntervals, keyInterval } from '../../src/mvcc/key-intervals.ts';
+import { keyBytes, type NamedKind, namedKey } from '../../src/store/backends/key-layout.ts';
 import { base64OfText, bytesOf } from './bytes.ts';
-import { session } from './session.ts';
+import { mayAdminister, mayWrite, session } from './session.ts';
 
 const storageKey = 'quorate-separator';
 
@@ -25,11 +28,45 @@ const noEnd = Uint8Array.of(0).toBase64();
 /** The readable ranges: all keys, or those that the user's roles allow. */
 export const readable = computed<readonly EtcdRange[]>(() => {
   const user = session.value?.user;
-  if (user === undefined || user.everything) return [{ key: '', end: noEnd }];
-  return user.permissions
-    .filter(({ type }) => type !== 'write')
-    .map(({ key, end }) => ({ key, end }));
+  const all = { key: '', end: noEnd };
+  if (user === undefined || user.everything) return [all];
+  const ranges = user.permissions.filter(({ type }) => type !== 'write');
+  // No key is lower than a zero byte.
+  if (covers(ranges, { key: noEnd, end: noEnd })) return [all];
+  return [...new Map(ranges.map(({ key, end }) => [`${key} ${end}`, { key, end }])).values()];
 });
+
+const writable = computed(() =>
+  (session.value?.user?.permissions ?? []).filter(({ type }) => type !== 'read'),
+);
+
+/** Whether the user may change a key or all of a range. Without one, whether they may change any key. */
+export function mayChange(range?: Base64 | EtcdRange): boolean {
+  if (mayAdminister.value || !mayWrite.value) return mayWrite.value;
+  if (range === undefined) return writable.value.length > 0;
+  return covers(writable.value, typeof range === 'string' ? { key: range, end: '' } : range);
+}
+
+/** Whether the user may change the keys of a named object of the store, such as a queue. */
+export function mayChangeNamed(kind: NamedKind, name: string, suffix = '/'): boolean {
+  if (mayAdminister.value) return true;
+  const key = keyBytes(namedKey(kind, name) + suffix);
+  return mayChange(suffix === '' ? key.toBase64() : rangeOfPrefix(key));
+}
+
+function covers(ranges: readonly EtcdRange[], wanted: EtcdRange): boolean {
+  const intervalOf = ({ key, end }: EtcdRange) => keyInterval(bytesOf(key), bytesOf(end));
+  return new KeyIntervals(ranges.flatMap((each) => intervalOf(each) ?? [])).covers(
+    intervalOf(wanted)!,
+  );
+}
+
+/** The keys that are in both ranges, which must overlap and not be single keys. */
+export function overlapOf(a: EtcdRange, b: EtcdRange): EtcdRange {
+  const isBefore = (x: Base64, y: Base64): boolean => compareBytes(bytesOf(x), bytesOf(y)) < 0;
+  const endsFirst = b.end === noEnd || (a.end !== noEnd && isBefore(a.end, b.end));
+  return { key: isBefore(a.key, b.key) ? b.key : a.key, end: endsFirst ? a.end : b.end };
+}
 
 /** The range of all keys with a prefix. */
 export function rangeOfPrefix(prefix: Uint8Array): EtcdRange {

@@ -1,23 +1,29 @@
-/** The live update stream. It reconnects when it ends or the watched keys change. */
-import { computed, effect, signal } from '@preact/signals';
+/**
+ * Keeps the page current. A visible tab reads its session and the cluster's state every second and, while
+ * that heartbeat succeeds, the queries of its views. A hidden tab sends nothing.
+ */
+import { batch, computed, signal } from '@preact/signals';
 import type {
   GroupState,
-  LiveRequest,
   ManagedStatus,
   MemberReport,
   MemberState,
+  Session,
   Update,
 } from '../../src/console/protocol.ts';
 import { recordMetrics } from './metrics.ts';
-import { CallError, request } from './server.ts';
-import { logout, session } from './session.ts';
+import { Poll } from './poll.ts';
+import { type CallError, call } from './server.ts';
+import { needsLogin, onTokenChange, session, sessionError, setSession } from './session.ts';
 
-/** The latest update; undefined before the first. */
+/** The latest update; undefined before the first, and without access. */
 export const update = signal<Update | undefined>(undefined);
-/** The error that interrupted the stream, while it is disconnected. */
-export const offline = signal<CallError | undefined>(undefined);
-/** The updates to subscribe to in addition to the overview. */
-export const wanted = signal<LiveRequest>({});
+/** Whether `update` is old. */
+export const isSilent = signal(false);
+/** When the oldest of what is shown arrived, while some of it is no longer current. */
+export const oldSinceMs = signal<number | undefined>(undefined);
+/** The failure that keeps it from being reloaded. Undefined if no response has come. */
+export const oldBecause = signal<CallError | undefined>(undefined);
 
 /** Whether any update has come from a self-managing cluster. */
 export const isManaged = signal(false);
@@ -26,10 +32,7 @@ export const managed = computed<ManagedStatus | undefined>(() => {
   const status = update.value?.managed;
   return status === 'unknown' ? undefined : status;
 });
-/** A replica can change between member and client after the session was loaded. */
-export const hasMember = computed(() =>
-  update.value === undefined ? (session.value?.hasMember ?? true) : update.value.self !== 0,
-);
+export const hasMember = computed(() => session.value?.hasMember ?? true);
 
 export const members = computed<readonly MemberState[]>(() => update.value?.members ?? []);
 export const reports = computed<ReadonlyMap<number, MemberReport>>(
@@ -46,52 +49,68 @@ export function mainGroup(report: MemberReport | undefined): GroupState | undefi
   return report?.groups.find(({ name }) => name === 'kv') ?? report?.groups[0];
 }
 
-const reconnectDelayMs = 1_000;
+const tickMs = 200;
+const heartbeatTimeoutMs = 4_000;
+const queriesAtOnceMax = 2;
 
-/** Starts the update stream. Call it once. */
-export function keepUpdated(): void {
-  effect(() => {
-    const fields = wanted.value;
-    // Reading `session` restarts the stream on login and logout, which change what is visible.
-    if (session.value === undefined) return;
-    const controller = new AbortController();
-    void follow(fields, controller.signal);
-    return () => controller.abort();
+/** The reads of the mounted components. */
+export const queries = new Set<Poll>();
+
+const heartbeat = new Poll(
+  async (signal): Promise<{ found: Session; latest?: Update }> => {
+    const found = await call<Session>('session', {}, signal);
+    return needsLogin(found)
+      ? { found }
+      : { found, latest: await call<Update>('live', {}, signal) };
+  },
+  heartbeatTimeoutMs,
+  () => batch(afterHeartbeat),
+);
+
+function afterHeartbeat(): void {
+  const { value, problem } = heartbeat;
+  sessionError.value = problem?.wantsLogin ? undefined : problem;
+  // The queries would hang too. They all load again after the next heartbeat that succeeds.
+  if (problem !== undefined) for (const query of queries) query.restart();
+  if (!problem?.isTemporary) {
+    setSession(problem?.wantsLogin ? 'ended' : value?.found);
+    update.value = value?.latest;
+    if (value?.latest !== undefined) recordMetrics(value.latest);
+    if (value?.latest?.managed !== undefined) isManaged.value = true;
+  }
+  reloadDue();
+}
+
+/** Starts the loads that are due, and notes what is old. */
+export function reloadDue(): void {
+  const old = [heartbeat as Poll, ...queries].filter(({ isOld }) => isOld);
+  batch(() => {
+    isSilent.value = heartbeat.isOld;
+    oldSinceMs.value = old[0] && Math.min(...old.map(({ loadedMs }) => loadedMs));
+    oldBecause.value = old.find(({ problem }) => problem)?.problem;
   });
+  if (document.hidden) return;
+  if (heartbeat.isDue) void heartbeat.run();
+  if (heartbeat.problem !== undefined) return;
+  const free = queriesAtOnceMax - [...queries].filter(({ isRunning }) => isRunning).length;
+  const due = [...queries].filter(({ isDue }) => isDue).sort((a, b) => a.dueMs - b.dueMs);
+  for (const query of due.slice(0, free)) void query.run();
 }
 
-async function follow(fields: LiveRequest, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      await read(await request('live', { ...fields }, signal), signal);
-    } catch (error) {
-      if (signal.aborted) return;
-      if (error instanceof CallError && error.wantsLogin) return logout();
-      offline.value =
-        error instanceof CallError
-          ? error
-          : new CallError({ code: 'unreachable', message: String(error) });
-    }
-    await new Promise((resolve) => setTimeout(resolve, reconnectDelayMs));
-  }
+/** Reloads everything at once, after an action. */
+export function refresh(): void {
+  for (const poll of [heartbeat, ...queries]) poll.restart();
+  reloadDue();
 }
 
-/** Parses server-sent events: `data: JSON`, each followed by an empty line. */
-async function read(response: Response, signal: AbortSignal): Promise<void> {
-  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
-  let text = '';
-  for (;;) {
-    const { done, value } = await reader.read();
-    if (done || signal.aborted) return;
-    text += value;
-    for (let end = text.indexOf('\n\n'); end >= 0; end = text.indexOf('\n\n')) {
-      const event = text.slice(0, end);
-      text = text.slice(end + 2);
-      const latest = JSON.parse(event.replace(/^data: /, '')) as Update;
-      offline.value = undefined;
-      recordMetrics(latest);
-      if (latest.managed !== undefined) isManaged.value = true;
-      update.value = latest;
-    }
-  }
+/** Call it once. */
+export function keepUpdated(): void {
+  setInterval(reloadDue, tickMs);
+  document.addEventListener('visibilitychange', refresh);
+  onTokenChange(() => {
+    heartbeat.value = undefined;
+    update.value = undefined;
+    refresh();
+  });
+  reloadDue();
 }

@@ -1,4 +1,4 @@
-/** The client of the console's API. The auth token is stored per tab. */
+/** The client of the console's API. The token of the console session is stored per tab. */
 import type { Failure } from '../../src/console/protocol.ts';
 
 const tokenStorageKey = 'quorate-token';
@@ -12,28 +12,30 @@ export class CallError extends Error {
   constructor({ code, message }: Failure, status = 0) {
     super(message);
     this.code = code;
-    this.isTemporary = code === 'unreachable' || [502, 503, 504].includes(status);
+    this.isTemporary = code === 'unreachable' || [429, 502, 503, 504].includes(status);
   }
 
   /** Whether the user must log in, or log in again. */
   get wantsLogin(): boolean {
-    return ['user-name-empty', 'invalid-auth-token', 'auth-revision-old'].includes(this.code);
+    return ['user-name-empty', 'invalid-auth-token'].includes(this.code);
   }
 }
 
-let token = sessionStorage.getItem(tokenStorageKey) ?? '';
+export const storedToken = (): string => sessionStorage.getItem(tokenStorageKey) ?? '';
 
-export function setToken(newToken: string): void {
-  token = newToken;
-  if (newToken === '') sessionStorage.removeItem(tokenStorageKey);
-  else sessionStorage.setItem(tokenStorageKey, newToken);
+export function setToken(token: string): void {
+  if (token === '') sessionStorage.removeItem(tokenStorageKey);
+  else sessionStorage.setItem(tokenStorageKey, token);
 }
+
+export type Fields = Readonly<Record<string, unknown>>;
 
 /** Sends a request, and throws a {@link CallError} unless it succeeds. */
 export async function request(
   name: string,
-  fields: Readonly<Record<string, unknown>> = {},
+  fields: Fields = {},
   signal?: AbortSignal,
+  token = storedToken(),
 ): Promise<Response> {
   const headers = { 'content-type': 'application/json', ...(token && { authorization: token }) };
   const init = { method: 'POST', headers, body: JSON.stringify(fields) };
@@ -60,9 +62,10 @@ async function failureOf(response: Response): Promise<Failure> {
 /** Sends a non-streaming request and parses its JSON response. */
 export async function call<Result>(
   name: string,
-  fields?: Readonly<Record<string, unknown>>,
+  fields?: Fields,
+  signal?: AbortSignal,
 ): Promise<Result> {
-  const response = await request(name, fields);
+  const response = await request(name, fields, signal);
   try {
     return (await response.json()) as Result;
   } catch (error) {

@@ -1,16 +1,21 @@
-/** The current user and their permissions. */
+/** The current user, what they may do, and the start and end of their login. */
 import { computed, signal } from '@preact/signals';
 import type { Session } from '../../src/console/protocol.ts';
-import { CallError, call, setToken } from './server.ts';
+import { CallError, call, request, setToken, storedToken } from './server.ts';
 
-const retryDelayMs = 1_000;
+const retryDelayMs = 2_000;
+const endingStorageKey = 'quorate-ending';
 
-/** Undefined until the server responds, and while a login is required. */
+/** Undefined until the server responds, and without access. No view is mounted then. */
 export const session = signal<Session | undefined>(undefined);
 /** Whether a login is needed before anything is shown. */
 export const loginNeeded = signal(false);
 /** The error that prevented the session from loading. */
 export const sessionError = signal<CallError | undefined>(undefined);
+/** Changes when the user logs out or another one logs in. Drafts do not outlast it. */
+export const visit = signal(0);
+/** Whether the cluster has not confirmed a logout yet. */
+export const isLogoutPending = signal(false);
 
 /** Whether the console allows writes. A user's roles further restrict which keys. */
 export const mayWrite = computed(() => session.value?.rights === 'write');
@@ -23,31 +28,63 @@ export const mayChangeMembers = computed(() => {
   return mayAdminister.value && session.value?.hasStore === true;
 });
 
-/** Fetches the current session. Called again after each login. */
-export async function loadSession(): Promise<void> {
-  try {
-    const found = await call<Session>('session');
-    loginNeeded.value = found.accessControl && found.user === undefined;
-    session.value = loginNeeded.value ? undefined : found;
-    sessionError.value = undefined;
-  } catch (error) {
-    if (!(error instanceof CallError)) throw error;
-    if (error.wantsLogin) return logout();
-    sessionError.value = error;
-    // Retry, because the member may still be starting or electing a leader.
-    if (error.isTemporary) setTimeout(() => void loadSession(), retryDelayMs);
-  }
+let lastUser: string | undefined;
+let tokenChanged = (): void => {};
+
+export function onTokenChange(listener: () => void): void {
+  tokenChanged = listener;
+}
+
+export const needsLogin = ({ accessControl, user }: Session): boolean =>
+  accessControl && user === undefined;
+
+/** @param found undefined if access is denied */
+export function setSession(found: Session | 'ended' | undefined): void {
+  if (found === 'ended') return endLogin();
+  loginNeeded.value = found !== undefined && needsLogin(found);
+  const usable = loginNeeded.value ? undefined : found;
+  if (JSON.stringify(usable) !== JSON.stringify(session.value)) session.value = usable;
 }
 
 export async function login(name: string, password: string): Promise<void> {
   const { token } = await call<{ token: string }>('login', { name, password });
+  if (name !== lastUser) visit.value++;
   setToken(token);
-  await loadSession();
+  tokenChanged();
 }
 
 export function logout(): void {
-  setToken('');
+  visit.value++;
+  endLogin();
+}
+
+/** A member that has restarted rejects a session that the others still accept, so that is ended too. */
+function endLogin(): void {
+  const token = storedToken();
+  lastUser = session.value?.user?.name ?? lastUser;
   session.value = undefined;
-  sessionError.value = undefined;
   loginNeeded.value = true;
+  if (token === '') return;
+  const earlier = endingTokens();
+  sessionStorage.setItem(endingStorageKey, [...earlier, token].join(' '));
+  setToken('');
+  tokenChanged();
+  if (earlier.length === 0) void endSessions();
+}
+
+const endingTokens = (): string[] => sessionStorage.getItem(endingStorageKey)?.match(/\S+/g) ?? [];
+
+/** Repeats each logout until the cluster confirms it, also after a reload. */
+export async function endSessions(): Promise<void> {
+  for (let [token] = endingTokens(); token !== undefined; [token] = endingTokens()) {
+    try {
+      await request('logout', {}, AbortSignal.timeout(2 * retryDelayMs), token);
+      sessionStorage.setItem(endingStorageKey, endingTokens().slice(1).join(' '));
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error;
+      isLogoutPending.value = true;
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
+    }
+  }
+  isLogoutPending.value = false;
 }

@@ -1,5 +1,6 @@
 /** Formats and parses values as text, JSON or hexadecimal bytes. */
 import { textOf } from './bytes.ts';
+import { differenceOf } from './difference.ts';
 
 export const valueForms = ['text', 'json', 'bytes'] as const;
 export type ValueForm = (typeof valueForms)[number];
@@ -18,19 +19,68 @@ export function shownAs(value: Uint8Array, form: ValueForm): string {
   return form === 'json' && isJson(text) ? indented(text) : text;
 }
 
+/** The input does not fit its format. */
+export class FormError extends Error {
+  readonly form: ValueForm;
+
+  constructor(form: ValueForm, detail = '') {
+    super(detail);
+    this.form = form;
+  }
+}
+
+const lineEnd = /\r\n|\r|\n/g;
+const mark = '\ufeff';
+
+/** A value as a text area holds it. JSON is indented only if compacting it again gives the same bytes. */
+export function editableText(value: Uint8Array, form: ValueForm): string {
+  const text = textOf(value);
+  if (form === 'bytes' || text === undefined) return hexOf(value);
+  if (form === 'json' && isCompactJson(text)) return indented(text);
+  return text.slice(text.startsWith(mark) ? 1 : 0).replace(lineEnd, '\n');
+}
+
 /**
- * Encodes the user's input, and throws if it is invalid for the format. If the previous value was
- * compact JSON, the new one is compacted too.
+ * The inverse of {@link editableText}, after an edit. What a text area cannot hold is taken from `before`:
+ * the byte order mark, and the ending of each line.
+ * @throws FormError
  */
 export function typedValue(typed: string, form: ValueForm, before: Uint8Array): Uint8Array {
   if (form === 'bytes') return bytesOfHex(typed);
+  const old = textOf(before) ?? '';
   if (form === 'json') {
-    JSON.parse(typed);
-    const old = textOf(before) ?? '';
-    if (old === tokensOf(old).join('')) return new TextEncoder().encode(tokensOf(typed).join(''));
+    try {
+      JSON.parse(typed);
+    } catch (error) {
+      throw new FormError(form, (error as Error).message);
+    }
+    if (old === '' || isCompactJson(old)) return new TextEncoder().encode(tokensOf(typed).join(''));
   }
-  return new TextEncoder().encode(typed);
+  const lines = withEndings(editableText(before, 'text'), typed, old.match(lineEnd) ?? []);
+  return new TextEncoder().encode((old.startsWith(mark) ? mark : '') + lines);
 }
+
+/** A changed line takes the ending of the one that it replaces, and a new line that of its neighbour. */
+function withEndings(old: string, typed: string, endings: readonly string[]): string {
+  if (new Set(endings).size <= 1) return typed.replaceAll('\n', endings[0] ?? '\n');
+  const lines: { text: string; ending: string }[] = [];
+  const replaced: number[] = [];
+  let at = 0;
+  for (const { kind, text } of differenceOf(old, typed)) {
+    if (kind === 'same') replaced.length = 0;
+    if (kind === 'removed') replaced.push(at++);
+    else {
+      const from = kind === 'same' ? at++ : (replaced.shift() ?? Math.max(0, at - 1));
+      const ending = endings[from] ?? endings.at(-1)!;
+      // After a CR, the LF of an empty line would only complete that ending.
+      const isJoined = text === '' && ending === '\n' && lines.at(-1)?.ending === '\r';
+      lines.push({ text, ending: isJoined ? '\r' : ending });
+    }
+  }
+  return lines.map(({ text, ending }, i) => (i < lines.length - 1 ? text + ending : text)).join('');
+}
+
+const isCompactJson = (text: string): boolean => isJson(text) && text === tokensOf(text).join('');
 
 /** Splits JSON into tokens, preserving their exact text. */
 function tokensOf(text: string): string[] {
@@ -83,6 +133,6 @@ function hexOf(bytes: Uint8Array): string {
 
 function bytesOfHex(text: string): Uint8Array {
   const digits = text.replace(/\s+/g, '');
-  if (!/^(?:[0-9a-fA-F]{2})*$/.test(digits)) throw new Error('00 – ff');
-  return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+  if (digits.length % 2 === 1 || /[^0-9a-f]/i.test(digits)) throw new FormError('bytes');
+  return Uint8Array.fromHex(digits);
 }

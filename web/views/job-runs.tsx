@@ -2,6 +2,7 @@
 import { useEffect, useRef } from 'preact/hooks';
 import type { JobHistory } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { Table } from '../parts/table.tsx';
 import { useQuery } from '../state/query.ts';
 import { linkTo } from '../state/route.ts';
@@ -21,15 +22,22 @@ export function JobRuns({ name }: { readonly name: string }) {
     text.duration,
     text.result,
   ];
-  const rows = (value?.runs ?? []).map((run, at) => ({
-    key: String(at),
+  const rows = (value?.runs ?? []).map((run) => ({
+    key: `${run.time} ${run.startedAt}`,
     cells: [
       timeText(Date.parse(run.time)),
       text.triggers[run.manual ? 'manual' : 'schedule'],
       run.by,
       run.attempts,
       durationText(Date.parse(run.endedAt) - Date.parse(run.startedAt)),
-      run.error === undefined ? text.states.completed : <span class="bad">{run.error}</span>,
+      run.error === undefined ? (
+        text.states.completed
+      ) : (
+        <details>
+          <summary class="bad">{run.error}</summary>
+          <pre class="shown trace">{run.stack ?? run.error}</pre>
+        </details>
+      ),
     ],
   }));
   return (
@@ -41,7 +49,7 @@ export function JobRuns({ name }: { readonly name: string }) {
         </a>
       }
     >
-      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      <QueryProblem problem={problem} />
       {value?.requested && <Notice>{text.runRequested}</Notice>}
       {value?.runs.length === 0 && <p class="empty">{text.noRuns}</p>}
       {rows.length > 0 && <Table columns={titles.map((title) => ({ title }))} rows={rows} />}

@@ -1,24 +1,17 @@
 /** Scheduled jobs with their leader, last run, next run and actions. */
-import type { Lock, ScheduledJob } from '../../src/console/protocol.ts';
+import type { ScheduledJob } from '../../src/console/protocol.ts';
 import { ActionButton } from '../parts/action.tsx';
 import { Table } from '../parts/table.tsx';
-import { bytesOf, lineOf } from '../state/bytes.ts';
+import { mayChangeNamed } from '../state/key-ranges.ts';
 import { goTo, linkTo } from '../state/route.ts';
 import { call } from '../state/server.ts';
 import { timeText, words } from '../words/words.ts';
-import { jobLock } from './job-lock.ts';
-import { HolderLink, Waiting } from './locks-table.tsx';
+import { Contenders } from './locks-table.tsx';
 
-export function JobsTable({
-  jobs,
-  locks,
-}: {
-  readonly jobs: readonly ScheduledJob[];
-  readonly locks: readonly Lock[];
-}) {
+export function JobsTable({ jobs }: { readonly jobs: readonly ScheduledJob[] }) {
   const text = words.value;
   const rows = jobs.map((job) => {
-    const lock = locks.find(({ name }) => nameOf(name) === job.name);
+    const { lock } = job;
     return {
       key: job.name,
       cells: [
@@ -28,12 +21,8 @@ export function JobsTable({
         <span key="cron">
           <span class="code">{job.cron}</span> <span class="soft">{job.timeZone}</span>
         </span>,
-        lock === undefined ? (
-          <span class="soft">{text.none}</span>
-        ) : (
-          <HolderLink holder={lock.holder} />
-        ),
-        <Waiting key="waiting" waiting={lock?.waiting ?? []} />,
+        lock ? <Contenders list={lock.holders} /> : text.unknown,
+        lock ? <Contenders list={lock.waiting} /> : text.unknown,
         <Last key="last" job={job} />,
         job.next === undefined ? '–' : timeText(Date.parse(job.next)),
         <JobActions key="actions" name={job.name} />,
@@ -56,21 +45,25 @@ function JobActions({ name }: { readonly name: string }) {
       <a class="button plain" href={linkTo('locks', { job: name })}>
         {text.history}
       </a>
-      <ActionButton
-        isPlain
-        label={text.runNow}
-        title={text.runNowConfirm(name)}
-        explanation={text.runNowHint}
-        run={runNow}
-      />
-      <ActionButton
-        isPlain
-        isDangerous
-        label={text.delete}
-        title={text.deleteConfirm(name)}
-        explanation={text.deleteJobHint}
-        run={() => call('delete-job', { name })}
-      />
+      {mayChangeNamed('schedule-request', name, '') && (
+        <ActionButton
+          isPlain
+          label={text.runNow}
+          title={text.runNowConfirm(name)}
+          explanation={text.runNowHint}
+          run={runNow}
+        />
+      )}
+      {mayChangeNamed('schedule', name, '') && (
+        <ActionButton
+          isPlain
+          isDangerous
+          label={text.delete}
+          title={text.deleteConfirm(name)}
+          explanation={text.deleteJobHint}
+          run={() => call('delete-job', { name })}
+        />
+      )}
     </>
   );
 }
@@ -85,14 +78,4 @@ function Last({ job: { running, last } }: { readonly job: ScheduledJob }) {
       {last.error !== undefined && <span class="bad"> {last.error}</span>}
     </>
   );
-}
-
-/** Extracts the job's name from its lock name, which `quorate/store` URL-encodes. */
-function nameOf(lockName: string): string {
-  const name = lineOf(bytesOf(lockName)).slice(jobLock.length);
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    return name;
-  }
 }

@@ -1,34 +1,34 @@
 /** One key's value and history. */
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { KeyState } from '../../src/console/protocol.ts';
 import { Choice, Notice } from '../parts/basics.tsx';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { lineOf } from '../state/bytes.ts';
-import { update } from '../state/live.ts';
+import { keyDrafts } from '../state/drafts.ts';
+import { useLive } from '../state/query.ts';
 import { linkTo } from '../state/route.ts';
-import { CallError, call } from '../state/server.ts';
+import { call } from '../state/server.ts';
 import { numberText, sizeText, words } from '../words/words.ts';
+import { KeyEditor } from './key-editor.tsx';
 import { KeyHistory } from './key-history.tsx';
 import { KeyValue } from './key-value.tsx';
 
 export function KeyDetails({ name }: { readonly name: Uint8Array }) {
   const text = words.value;
   const key = name.toBase64();
-  const [state, setState] = useState<KeyState | null>();
-  const [problem, setProblem] = useState<CallError>();
   const [shown, show] = useState<'value' | 'history'>('value');
-  const load = async (fields: { whole?: boolean } = {}): Promise<void> => {
-    try {
-      const response = await call<{ state: KeyState | null }>('key', { key, ...fields });
-      setState(response.state);
-      setProblem(undefined);
-    } catch (error) {
-      if (!(error instanceof CallError)) throw error;
-      setProblem(error);
-    }
-  };
-  const changes = update.value?.changes;
-  const hasChanged = changes?.changes.some((change) => change.key === key) || changes?.skipped;
-  useEffect(() => void load(), [key, hasChanged ? changes : undefined]);
+  const [whole, setWhole] = useState(false);
+  const { value: state, problem } = useLive<KeyState | null>(
+    [key, whole],
+    async (signal, previous) => {
+      const read = async (whole: boolean) =>
+        (await call<{ state: KeyState | null }>('key', { key, whole }, signal)).state;
+      const latest = await read(false);
+      if (previous && latest?.modRevision === previous.modRevision) return previous;
+      return whole ? read(true) : latest;
+    },
+  );
+  const draft = keyDrafts.value.get(key);
 
   return (
     <article class="key" aria-label={lineOf(name)}>
@@ -36,7 +36,7 @@ export function KeyDetails({ name }: { readonly name: Uint8Array }) {
         {text.allKeys}
       </a>
       <h1 class="code">{lineOf(name)}</h1>
-      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      <QueryProblem problem={problem} />
       {state === null && <Notice>{text.keyGone}</Notice>}
       {state !== undefined && state !== null && <Metadata state={state} />}
       {state !== undefined && (
@@ -51,8 +51,9 @@ export function KeyDetails({ name }: { readonly name: Uint8Array }) {
         />
       )}
       {shown === 'history' && state !== undefined && <KeyHistory keyName={key} state={state} />}
-      {shown === 'value' && state !== undefined && state !== null && (
-        <KeyValue state={state} loadWhole={() => load({ whole: true })} />
+      {shown === 'value' && draft !== undefined && <KeyEditor draft={draft} />}
+      {shown === 'value' && draft === undefined && state && (
+        <KeyValue state={state} loadWhole={() => setWhole(true)} />
       )}
     </article>
   );

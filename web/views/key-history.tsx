@@ -1,5 +1,5 @@
 /** A key's revisions, with diffs and restore. */
-import { useEffect, useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type {
   Base64,
   EditResult,
@@ -7,13 +7,13 @@ import type {
   KeyChange,
   KeyState,
 } from '../../src/console/protocol.ts';
-import { Notice } from '../parts/basics.tsx';
-import { Dialog, problemOf } from '../parts/dialog.tsx';
+import { ActionButton } from '../parts/action.tsx';
 import { Difference } from '../parts/difference.tsx';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { bytesOf } from '../state/bytes.ts';
+import { mayChange } from '../state/key-ranges.ts';
+import { useGrowing, useLive } from '../state/query.ts';
 import { call } from '../state/server.ts';
-import { mayWrite } from '../state/session.ts';
-import { formsOf, shownAs } from '../state/value-forms.ts';
 import { numberText, sizeText, words } from '../words/words.ts';
 
 export function KeyHistory({
@@ -24,25 +24,19 @@ export function KeyHistory({
   readonly state: KeyState | null;
 }) {
   const text = words.value;
-  const [pages, setPages] = useState<readonly HistoryPage[]>([]);
-  const [problem, setProblem] = useState('');
   const [chosen, choose] = useState<number>();
-  const load = async (before: number, loaded: readonly HistoryPage[]): Promise<void> => {
-    try {
-      setPages([...loaded, await call<HistoryPage>('history', { key: keyName, before })]);
-    } catch (error) {
-      setProblem(problemOf(error));
-    }
-  };
-  useEffect(() => void load(0, []), [keyName, state?.modRevision]);
+  const {
+    value: pages = [],
+    problem,
+    more,
+  } = useGrowing<HistoryPage>('history', { key: keyName }, 'before');
   const changes = pages.flatMap((page) => page.changes);
   const last = pages.at(-1);
-  const next = last?.next;
   const at = Math.max(
     0,
     changes.findIndex(({ modRevision }) => modRevision === chosen),
   );
-  if (problem !== '') return <Notice kind="bad">{problem}</Notice>;
+  if (problem !== undefined) return <QueryProblem problem={problem} />;
   if (last === undefined) return <p class="soft">{text.loading}</p>;
   return (
     <div class="history">
@@ -62,9 +56,9 @@ export function KeyHistory({
             </button>
           </li>
         ))}
-        {next !== undefined && (
+        {more !== undefined && (
           <li>
-            <button type="button" class="button plain" onClick={() => void load(next, pages)}>
+            <button type="button" class="button plain" onClick={more}>
               {text.more}
             </button>
           </li>
@@ -89,55 +83,67 @@ function Change({
   readonly now: KeyState | null;
 }) {
   const text = words.value;
-  const [isRestoring, setRestoring] = useState(false);
-  const shown = ({ value }: KeyState): string => {
-    const bytes = bytesOf(value);
-    return shownAs(bytes, formsOf(bytes)[0]!);
+  const { key, modRevision: revision } = change;
+  const isCurrent = revision === now?.modRevision;
+  const restore = async (): Promise<void> => {
+    const fields = { key, revision, modRevision: now?.modRevision ?? 0 };
+    if (!(await call<EditResult>('restore', fields)).done) throw new Error(text.changedMeanwhile);
   };
-  const isCurrent = change.modRevision === now?.modRevision;
   return (
     <div class="change">
       <div class="tools">
-        <h3>{text.atRevision(numberText(change.modRevision))}</h3>
+        <h3>{text.atRevision(numberText(revision))}</h3>
         {isCurrent && <span class="soft">{text.current}</span>}
-        {mayWrite.value && !isCurrent && !change.deleted && (
-          <button type="button" class="button" onClick={() => setRestoring(true)}>
-            {text.restore}
-          </button>
+        {mayChange(key) && !isCurrent && !change.deleted && (
+          <ActionButton
+            label={text.restore}
+            title={text.restoreRevision(numberText(revision))}
+            explanation={text.restoreHint}
+            run={restore}
+          >
+            <WholeDifference before={now ?? undefined} after={change} />
+          </ActionButton>
         )}
       </div>
       {change.deleted && <p>{text.wasDeleted}</p>}
-      {!change.deleted && <Difference before={before ? shown(before) : ''} after={shown(change)} />}
-      {isRestoring && <Restore change={change} now={now} close={() => setRestoring(false)} />}
+      {!change.deleted && !before && change.version > 1 && (
+        <p class="soft">{text.noEarlierValue}</p>
+      )}
+      {!change.deleted && <WholeDifference before={before} after={change} />}
     </div>
   );
 }
 
-function Restore({
-  change: { key, modRevision: revision, ...change },
-  now,
-  close,
-}: {
-  readonly change: KeyChange;
-  readonly now: KeyState | null;
-  readonly close: () => void;
-}) {
-  const text = words.value;
-  const run = async (): Promise<void> => {
-    const fields = { key, revision, modRevision: now?.modRevision ?? 0 };
-    const result = await call<EditResult>('restore', fields);
-    if (!result.done) throw new Error(text.changedMeanwhile);
-  };
-  const shown = (value: Base64): string => shownAs(bytesOf(value), formsOf(bytesOf(value))[0]!);
-  return (
-    <Dialog
-      title={text.restoreRevision(numberText(revision))}
-      action={text.restore}
-      run={run}
-      close={close}
-    >
-      <p class="soft">{text.restoreHint}</p>
-      <Difference before={now === null ? '' : shown(now.value)} after={shown(change.value)} />
-    </Dialog>
+/** Loads the rest of truncated values first, because they may differ only there. */
+function WholeDifference({ before, after }: { before: KeyState | undefined; after: KeyState }) {
+  const { value, problem } = useLive<Uint8Array[]>(
+    [after.key, before?.modRevision, after.modRevision],
+    async (signal, previous) =>
+      previous ?? Promise.all([before, after].map((each) => wholeValue(each, signal))),
   );
+  // The same element is not compared again at every reload.
+  const difference = useMemo(
+    () => value && <Difference before={value[0]!} after={value[1]!} />,
+    [value],
+  );
+  if (problem !== undefined) return <QueryProblem problem={problem} />;
+  return difference ?? <p class="soft">{words.value.loading}</p>;
+}
+
+async function wholeValue(state: KeyState | undefined, signal: AbortSignal): Promise<Uint8Array> {
+  const value = bytesOf(state?.value ?? '');
+  if (state === undefined || value.length === state.valueBytes) return value;
+  const read = async (revision: number) =>
+    (
+      await call<{ state: KeyState | null }>(
+        'key',
+        { key: state.key, revision, whole: true },
+        signal,
+      )
+    ).state;
+  // The current value outlasts the compaction of its revision.
+  const current = await read(0);
+  const found =
+    current?.modRevision === state.modRevision ? current : await read(state.modRevision);
+  return bytesOf(found!.value);
 }

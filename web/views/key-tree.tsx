@@ -1,17 +1,21 @@
 /** The key tree, with lazily loaded folders and arrow-key navigation. */
 import { useState } from 'preact/hooks';
-import type { TreeNode } from '../../src/console/protocol.ts';
+import type { TreeLevel, TreeNode } from '../../src/console/protocol.ts';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { bytesOf, bytesOfLine, lineOf } from '../state/bytes.ts';
-import { useLevel } from '../state/key-level.ts';
 import {
   type EtcdRange,
+  overlapOf,
   prefixOf,
   rangeOfPrefix,
   readable,
+  separatorBytes,
   startsWith,
 } from '../state/key-ranges.ts';
+import { useGrowing } from '../state/query.ts';
 import { goTo, route } from '../state/route.ts';
 import { numberText, words } from '../words/words.ts';
+import { rangeText } from './range-text.ts';
 
 export function KeyTree() {
   const text = words.value;
@@ -34,8 +38,7 @@ function Granted({ range }: { readonly range: EtcdRange }) {
   const key = bytesOf(range.key);
   if (range.end === '') return <Leaf name={lineOf(key)} path={key} depth={0} />;
   const prefix = prefixOf(range);
-  const last = lineOf(bytesOf(range.end));
-  const name = prefix === undefined ? `${lineOf(key)} … ${last}` : lineOf(key) || '*';
+  const name = prefix === undefined ? rangeText(range) : lineOf(key);
   return <Folder name={name} prefix={prefix ?? new Uint8Array()} range={range} depth={0} />;
 }
 
@@ -47,37 +50,47 @@ interface LevelProps {
 
 function Level({ prefix, range, depth }: LevelProps) {
   const text = words.value;
-  const { nodes, problem, more } = useLevel(prefix, range);
-  if (problem !== undefined) return <p class="bad">{problem.message}</p>;
+  const fields = {
+    prefix: prefix.toBase64(),
+    separator: separatorBytes.value,
+    from: range.key,
+    until: range.end,
+  };
+  const { value: pages, problem, more } = useGrowing<TreeLevel>('tree', fields, 'from');
+  const nodes = pages?.flatMap((page) => page.nodes);
+  if (problem !== undefined) return <QueryProblem problem={problem} />;
   if (nodes === undefined) return <p class="soft">{text.loading}</p>;
   if (nodes.length === 0) return <p class="empty">{text.noKeys}</p>;
+  const keysLeft = nodes.reduce(
+    (left, node) => left - (node.kind === 'key' ? 1 : node.keys),
+    pages![0]!.keys,
+  );
   return (
     <>
       {nodes.map((node) => (
-        <Node key={`${node.kind} ${node.key}`} node={node} prefix={prefix} depth={depth} />
+        <Node
+          key={`${node.kind} ${node.key}`}
+          node={node}
+          prefix={prefix}
+          range={range}
+          depth={depth}
+        />
       ))}
       {more !== undefined && (
         <button type="button" class="button plain" onClick={more}>
-          {text.more}
+          {text.more} <span class="soft">{text.keysLeft(numberText(keysLeft))}</span>
         </button>
       )}
     </>
   );
 }
 
-function Node({
-  node,
-  prefix,
-  depth,
-}: {
-  readonly node: TreeNode;
-  readonly prefix: Uint8Array;
-  readonly depth: number;
-}) {
+function Node({ node, prefix, range: outer, depth }: LevelProps & { readonly node: TreeNode }) {
   const path = bytesOf(node.key);
   const name = lineOf(path.subarray(prefix.length)) || lineOf(path);
   if (node.kind === 'key') return <Leaf name={name} path={path} depth={depth} />;
-  const range = rangeOfPrefix(path);
+  // A role may grant only part of a folder.
+  const range = overlapOf(rangeOfPrefix(path), outer);
   return <Folder name={name} prefix={path} range={range} depth={depth} keys={node.keys} />;
 }
 

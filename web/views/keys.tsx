@@ -1,12 +1,11 @@
 /** The Keys view: the tree and the selected key. */
-import { useEffect, useState } from 'preact/hooks';
-import { Section } from '../parts/basics.tsx';
-import { Select } from '../parts/inputs.tsx';
-import { bytesOfLine, lineOf } from '../state/bytes.ts';
-import { readable, separateBy, separator } from '../state/key-ranges.ts';
-import { wanted } from '../state/live.ts';
-import { goTo, route } from '../state/route.ts';
-import { mayWrite } from '../state/session.ts';
+import { DialogButton } from '../parts/action.tsx';
+import { Notice, Section } from '../parts/basics.tsx';
+import { Select, useKeyField } from '../parts/inputs.tsx';
+import { bytesOf, bytesOfLine, lineOf } from '../state/bytes.ts';
+import { keyDrafts } from '../state/drafts.ts';
+import { mayChange, separateBy, separator } from '../state/key-ranges.ts';
+import { goTo, linkTo, route } from '../state/route.ts';
 import { words } from '../words/words.ts';
 import { KeyDetails } from './key-details.tsx';
 import { KeyTree } from './key-tree.tsx';
@@ -15,28 +14,28 @@ import { NewKey } from './new-key.tsx';
 export function Keys() {
   const text = words.value;
   const chosen = route.value.details.get('key');
-  const [isAdding, setAdding] = useState(false);
-  const ranges = readable.value;
-  useEffect(() => {
-    wanted.value = { watch: ranges.slice(0, 20) };
-    return () => {
-      wanted.value = {};
-    };
-  }, [ranges]);
+  const drafted = [...keyDrafts.value]
+    .flatMap(([key, { typed }]) => (typed === undefined ? [] : lineOf(bytesOf(key))))
+    .filter((key) => key !== chosen);
   return (
     <div class={`keys ${chosen === null ? '' : 'chosen'}`}>
       <div class="tree-side">
         <Section
           title={text.keys}
           tools={
-            mayWrite.value && (
-              <button type="button" class="button" onClick={() => setAdding(true)}>
-                {text.newKey}
-              </button>
+            mayChange() && (
+              <DialogButton label={text.newKey}>
+                <NewKey />
+              </DialogButton>
             )
           }
         >
           <GoTo />
+          {drafted.map((key) => (
+            <Notice key={key} kind="warn">
+              <a href={linkTo('keys', { key })}>{text.unsaved(key)}</a>
+            </Notice>
+          ))}
           <KeyTree />
         </Section>
       </div>
@@ -47,7 +46,6 @@ export function Keys() {
           <KeyDetails key={chosen} name={bytesOfLine(chosen)} />
         )}
       </div>
-      {isAdding && <NewKey close={() => setAdding(false)} />}
     </div>
   );
 }
@@ -55,31 +53,24 @@ export function Keys() {
 /** A form that jumps to a key by name, and selects the folder separator. */
 function GoTo() {
   const text = words.value;
-  const [typed, setTyped] = useState('');
+  const [key, field] = useKeyField(text.goToKey, { required: false });
   const submit = (event: Event): void => {
     event.preventDefault();
-    if (typed !== '') goTo('keys', { key: lineOf(bytesOfLine(typed)) });
+    if (key.length > 0) goTo('keys', { key: lineOf(key) });
   };
   const known = ['/', '.', ':', ''];
   const options = known.includes(separator.value) ? known : [...known, separator.value];
   return (
     <form class="go-to" onSubmit={submit}>
-      <label class="field">
-        <span class="label">{text.goToKey}</span>
-        <input
-          class="input code"
-          spellcheck={false}
-          autocomplete="off"
-          value={typed}
-          onInput={(event) => setTyped(event.currentTarget.value)}
-        />
-      </label>
+      <div class="field">{field}</div>
       <Select
         label={text.separator}
         options={options.map((each) => [each, each === '' ? text.noFolders : each] as const)}
         chosen={separator.value}
         choose={separateBy}
       />
+      {/* With two fields, Enter submits only if there is a button. */}
+      <button type="submit" hidden />
     </form>
   );
 }

@@ -1,18 +1,16 @@
 /** Leases with their keys and remaining TTL. */
 import type { LeaseState } from '../../src/console/protocol.ts';
+import { ActionButton } from '../parts/action.tsx';
+import { Omitted } from '../parts/pages.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { bytesOf, lineOf } from '../state/bytes.ts';
+import { mayChange } from '../state/key-ranges.ts';
 import { linkTo } from '../state/route.ts';
+import { call } from '../state/server.ts';
 import { mayWrite } from '../state/session.ts';
 import { spanText, words } from '../words/words.ts';
 
-export function LeasesTable({
-  leases,
-  end,
-}: {
-  readonly leases: readonly LeaseState[];
-  readonly end: (lease: LeaseState) => void;
-}) {
+export function LeasesTable({ leases }: { readonly leases: readonly LeaseState[] }) {
   const text = words.value;
   const columns: Column[] = [
     { title: text.lease },
@@ -30,23 +28,33 @@ export function LeasesTable({
       spanText(1000 * lease.secondsLeft),
       spanText(1000 * lease.secondsGranted),
       <Keys key="keys" lease={lease} />,
-      <button key="end" type="button" class="button plain" onClick={() => end(lease)}>
-        {text.revokeLease}
-      </button>,
+      mayWrite.value && lease.keys.items.every((key) => mayChange(key)) && (
+        <ActionButton
+          isPlain
+          isDangerous
+          label={text.revokeLease}
+          title={text.revokeLeaseConfirm}
+          explanation={text.revokeLeaseHint}
+          run={() => call('revoke', { id: lease.id, seen: lease.stamp })}
+        >
+          <Keys lease={lease} />
+        </ActionButton>
+      ),
     ],
   }));
   return <Table columns={columns} rows={rows} />;
 }
 
 function Keys({ lease: { keys } }: { readonly lease: LeaseState }) {
-  if (keys.length === 0) return <span class="soft">–</span>;
+  if (keys.total === 0) return <span class="soft">–</span>;
   return (
     <ul class="code">
-      {keys.map((key) => (
+      {keys.items.map((key) => (
         <li key={key}>
           <a href={linkTo('keys', { key: lineOf(bytesOf(key)) })}>{lineOf(bytesOf(key))}</a>
         </li>
       ))}
+      <Omitted list={keys} />
     </ul>
   );
 }

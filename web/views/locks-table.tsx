@@ -1,5 +1,8 @@
 /** Locks and elections with their holders and waiters. */
-import type { Holder, Lock } from '../../src/console/protocol.ts';
+import { useState } from 'preact/hooks';
+import type { Holder, Listed, Lock } from '../../src/console/protocol.ts';
+import { unescaped } from '../../src/primitives/record-keys.ts';
+import { Omitted } from '../parts/pages.tsx';
 import { Table } from '../parts/table.tsx';
 import { bytesOf, lineOf } from '../state/bytes.ts';
 import { linkTo } from '../state/route.ts';
@@ -7,7 +10,6 @@ import { numberText, spanText, words } from '../words/words.ts';
 
 export function LocksTable({ locks }: { readonly locks: readonly Lock[] }) {
   const text = words.value;
-  if (locks.length === 0) return <p class="empty">{text.noLocks}</p>;
   return (
     <Table
       columns={[
@@ -15,20 +17,31 @@ export function LocksTable({ locks }: { readonly locks: readonly Lock[] }) {
         { title: text.heldBy },
         { title: text.waiting },
         { title: text.token, isNumber: true },
-        { title: text.timeLeft, isNumber: true },
+        { title: text.heldFor, isNumber: true },
       ]}
-      rows={locks.map(({ name, holder, waiting }) => ({
+      rows={locks.map(({ name, holders, waiting, isUncertain }) => ({
         key: name,
         cells: [
           <LockName key="name" name={lineOf(bytesOf(name))} />,
-          <HolderLink key="holder" holder={holder} />,
-          <Waiting key="waiting" waiting={waiting} />,
-          numberText(holder.createRevision),
-          spanText(1000 * holder.secondsLeft),
+          <Contenders key="holders" list={holders} />,
+          <>
+            <Contenders list={waiting} />
+            {isUncertain && waiting.total > 0 && <p class="soft small">{text.mayHoldToo}</p>}
+          </>,
+          holders.items.map(({ createRevision }) => (
+            <div key={createRevision}>{numberText(createRevision)}</div>
+          )),
+          holders.items.map(({ createRevision }) => <HeldFor key={createRevision} />),
         ],
       }))}
     />
   );
+}
+
+/** A lock's key records no time, so the page knows only since when it has seen that key. */
+function HeldFor() {
+  const [seenMs] = useState(Date.now);
+  return <div>≥ {spanText(Date.now() - seenMs)}</div>;
 }
 
 /** The locks of `quorate/store` are stored under `quorate/KIND/`. */
@@ -37,7 +50,7 @@ function LockName({ name }: { readonly name: string }) {
   const [, kind = '', own] = /^quorate\/(lock|lead|once)\/(.+)$/.exec(name) ?? [];
   return (
     <span class="code">
-      {own ?? name}
+      {own === undefined ? name : unescaped(own)}
       {own !== undefined && (
         <span class="soft"> {text.lockKinds[kind as keyof typeof text.lockKinds]}</span>
       )}
@@ -45,22 +58,27 @@ function LockName({ name }: { readonly name: string }) {
   );
 }
 
-export function Waiting({ waiting }: { readonly waiting: readonly Holder[] }) {
-  const text = words.value;
-  if (waiting.length === 0) return <span class="soft">{text.none}</span>;
+export function Contenders({ list }: { readonly list: Listed<Holder> }) {
+  if (list.total === 0) return <span class="soft">{words.value.none}</span>;
   return (
-    <ol class="waiting">
-      {waiting.map((each) => (
+    <ul>
+      {list.items.map((each) => (
         <li key={each.key}>
           <HolderLink holder={each} />
         </li>
       ))}
-    </ol>
+      <Omitted list={list} />
+    </ul>
   );
 }
 
 /** Labels a holder with its key's value, or with its lease id if the value is empty. */
-export function HolderLink({ holder: { key, value, lease } }: { readonly holder: Holder }) {
-  const name = lineOf(bytesOf(value)) || BigInt(lease).toString(16);
-  return <a href={linkTo('keys', { key: lineOf(bytesOf(key)) })}>{name}</a>;
+function HolderLink({ holder: { key, value, valueBytes, lease } }: { readonly holder: Holder }) {
+  const bytes = bytesOf(value);
+  const name = lineOf(bytes) || BigInt(lease).toString(16);
+  return (
+    <a href={linkTo('keys', { key: lineOf(bytesOf(key)) })}>
+      {bytes.length < valueBytes ? `${name}…` : name}
+    </a>
+  );
 }

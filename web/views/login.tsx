@@ -1,8 +1,8 @@
 /** The login form. */
 import { useState } from 'preact/hooks';
 import { Notice } from '../parts/basics.tsx';
-import { CallError } from '../state/server.ts';
 import { login } from '../state/session.ts';
+import { problemText } from '../words/problems.ts';
 import { words } from '../words/words.ts';
 
 export function Login() {
@@ -16,8 +16,7 @@ export function Login() {
     try {
       await login(name, password);
     } catch (error) {
-      const isWrong = error instanceof CallError && error.code === 'authentication-failed';
-      setProblem(isWrong ? text.loginFailed : text.failed(String(error)));
+      setProblem(problemText(error));
     }
   };
   return (

@@ -1,16 +1,17 @@
 /** The state fields of a machine, and the entries of the chosen one. */
-import { useEffect, useState } from 'preact/hooks';
-import type { MachineEntry, MachinePart, MachineState } from '../../src/console/protocol.ts';
-import { Notice } from '../parts/basics.tsx';
-import { problemOf } from '../parts/dialog.tsx';
+import { useState } from 'preact/hooks';
+import type { MachinePart, MachineState } from '../../src/console/protocol.ts';
+import { QueryProblem } from '../parts/query-problem.tsx';
+import { useGrowing } from '../state/query.ts';
+import type { Fields } from '../state/server.ts';
 import { numberText, words } from '../words/words.ts';
 
 type Field = MachineState['parts'][number];
 
 interface Source {
-  /** Changes whenever the state does. */
-  readonly latest: number | undefined;
-  readonly read: (page: { readonly part: string; readonly from?: string }) => Promise<MachinePart>;
+  /** The call that reads a field's entries, and the arguments that name the machine. */
+  readonly call: string;
+  readonly machine: Fields;
 }
 
 export function MachineFields({ parts, ...source }: Source & { readonly parts: readonly Field[] }) {
@@ -42,34 +43,31 @@ export function MachineFields({ parts, ...source }: Source & { readonly parts: r
   );
 }
 
-/** One state field. Reloads after each change, unless the user has loaded more entries. */
-function StateField({ field, latest, read }: Source & { readonly field: Field }) {
+function StateField({ field, call, machine }: Source & { readonly field: Field }) {
   const text = words.value;
-  const [loaded, setLoaded] = useState<MachinePart>();
-  const [hasLoadedMore, setLoadedMore] = useState(false);
-  const [problem, setProblem] = useState('');
-  const load = async (from: string | undefined, before: readonly MachineEntry[]): Promise<void> => {
-    try {
-      const { entries, ...rest } = await read({
-        part: field.name,
-        ...(from === undefined ? {} : { from }),
-      });
-      setLoaded({ entries: [...before, ...entries], ...rest });
-      setProblem('');
-    } catch (error) {
-      setProblem(problemOf(error));
-    }
-  };
-  useEffect(() => {
-    if (!hasLoadedMore) void load(undefined, []);
-  }, [latest]);
-  if (problem !== '') return <Notice kind="bad">{problem}</Notice>;
-  if (loaded === undefined) return <p class="soft">{text.loading}</p>;
-  const { entries, next } = loaded;
-  if (entries.length === 0) return <p class="empty">{text.emptyPart}</p>;
-  const hasKeys = field.kind !== 'list' && field.kind !== 'cell';
+  const [key, setKey] = useState('');
+  const fields = { ...machine, part: field.name, key: key || undefined };
+  const { value: pages, problem, more } = useGrowing<MachinePart>(call, fields, 'from');
+  const entries = pages?.flatMap((page) => page.entries) ?? [];
+  const hasKeys = field.kind === 'map' || field.kind === 'ordered-map' || field.kind === 'set';
   return (
     <>
+      {hasKeys && (
+        <input
+          class="input code"
+          type="search"
+          autocomplete="off"
+          aria-label={text.findEntry}
+          placeholder={text.findEntry}
+          onInput={(event) => setKey(event.currentTarget.value)}
+        />
+      )}
+      <QueryProblem problem={problem} />
+      {entries.length === 0 && problem === undefined && (
+        <p class="empty">
+          {pages === undefined ? text.loading : key ? text.noEntry : text.emptyPart}
+        </p>
+      )}
       <ol class="entries code">
         {entries.map(({ key, value }, at) => (
           <li key={key ?? at}>
@@ -80,17 +78,15 @@ function StateField({ field, latest, read }: Source & { readonly field: Field })
           </li>
         ))}
       </ol>
-      {next !== undefined && (
-        <button
-          type="button"
-          class="button"
-          onClick={() => {
-            setLoadedMore(true);
-            void load(next, entries);
-          }}
-        >
-          {text.more}
-        </button>
+      {more !== undefined && (
+        <div class="tools">
+          <button type="button" class="button" onClick={more}>
+            {text.more}
+          </button>
+          <span class="soft">
+            {text.ofTotal(numberText(entries.length), numberText(field.size))}
+          </span>
+        </div>
       )}
     </>
   );

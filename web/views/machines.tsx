@@ -1,9 +1,9 @@
 /** The Machines view: the store's machines, and the state and recent changes of Raft groups. */
 import { useState } from 'preact/hooks';
-import type { MachinePart, MachineState } from '../../src/console/protocol.ts';
-import { Choice, Notice, Section } from '../parts/basics.tsx';
+import type { MachineState } from '../../src/console/protocol.ts';
+import { Choice, Section } from '../parts/basics.tsx';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { useQuery } from '../state/query.ts';
-import { call } from '../state/server.ts';
 import { session } from '../state/session.ts';
 import { numberText, timeText, words } from '../words/words.ts';
 import { Entry, MachineFields } from './machine-fields.tsx';
@@ -23,7 +23,7 @@ function Groups() {
   const text = words.value;
   const { value: machines, problem } = useQuery<readonly MachineState[]>('machines');
   const [chosen, choose] = useState('');
-  if (problem !== undefined) return <Notice kind="bad">{problem.message}</Notice>;
+  if (problem !== undefined) return <QueryProblem problem={problem} />;
   if (machines === undefined) return <p class="empty">{text.loading}</p>;
   const machine = machines.find(({ group }) => group === chosen) ?? machines[0];
   if (machine === undefined) return <p class="empty">{text.noMachines}</p>;
@@ -48,15 +48,11 @@ function Groups() {
 }
 
 function State({ machine }: { readonly machine: MachineState }) {
-  const { group, parts, version, commands } = machine;
+  const { group, parts, version } = machine;
   const tools = <span class="soft">{words.value.atVersion(numberText(version))}</span>;
   return (
     <Section title={group} tools={tools}>
-      <MachineFields
-        parts={parts}
-        latest={commands[0]?.index}
-        read={(page) => call<MachinePart>('machine-part', { group, ...page })}
-      />
+      <MachineFields parts={parts} call="machine-part" machine={{ group }} />
     </Section>
   );
 }
@@ -66,7 +62,7 @@ function Commands({ machine: { commands } }: { readonly machine: MachineState })
   if (commands.length === 0) return <p class="empty">{text.noChanges}</p>;
   return (
     <ol class="commands">
-      {commands.map(({ index, timeMs, command, changes }) => (
+      {commands.map(({ index, timeMs, command, changes, omittedChanges }) => (
         <li key={index}>
           <header>
             <strong class="code">{command}</strong>
@@ -85,6 +81,7 @@ function Commands({ machine: { commands } }: { readonly machine: MachineState })
                 )}
               </li>
             ))}
+            {omittedChanges > 0 && <li class="soft">{text.andMore(numberText(omittedChanges))}</li>}
           </ul>
         </li>
       ))}

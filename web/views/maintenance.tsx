@@ -1,16 +1,17 @@
 /** Maintenance actions: snapshot download and compaction. */
 import { useState } from 'preact/hooks';
-import { Dialog, problemOf } from '../parts/dialog.tsx';
+import { DialogButton } from '../parts/action.tsx';
+import { Dialog } from '../parts/dialog.tsx';
 import { TextField } from '../parts/inputs.tsx';
 import { showToast } from '../parts/toast.tsx';
 import { reports, update } from '../state/live.ts';
 import { call, request } from '../state/server.ts';
 import { session } from '../state/session.ts';
+import { problemText } from '../words/problems.ts';
 import { words } from '../words/words.ts';
 
 export function MaintenanceTools() {
   const text = words.value;
-  const [isCompacting, setCompacting] = useState(false);
   const [isSaving, setSaving] = useState(false);
   const save = async (): Promise<void> => {
     setSaving(true);
@@ -18,7 +19,7 @@ export function MaintenanceTools() {
       const response = await request('snapshot');
       download(await response.blob(), `quorate-${session.value?.cluster}-${fileDate()}.db`);
     } catch (error) {
-      showToast(text.failed(problemOf(error)));
+      showToast(problemText(error));
     }
     setSaving(false);
   };
@@ -27,15 +28,14 @@ export function MaintenanceTools() {
       <button type="button" class="button" disabled={isSaving} onClick={() => void save()}>
         {text.takeSnapshot}
       </button>
-      <button type="button" class="button" onClick={() => setCompacting(true)}>
-        {text.compact}
-      </button>
-      {isCompacting && <Compact close={() => setCompacting(false)} />}
+      <DialogButton label={text.compact}>
+        <Compact />
+      </DialogButton>
     </>
   );
 }
 
-function Compact({ close }: { readonly close: () => void }) {
+function Compact() {
   const text = words.value;
   const latest = reports.value.get(update.value?.self ?? 0)?.store?.revision ?? 0;
   const [typed, setTyped] = useState(String(latest));
@@ -44,7 +44,7 @@ function Compact({ close }: { readonly close: () => void }) {
     await call('compact', { revision: Number(typed) });
   };
   return (
-    <Dialog title={text.compactConfirm} action={text.compact} isDangerous run={run} close={close}>
+    <Dialog title={text.compactConfirm} action={text.compact} isDangerous run={run}>
       <p>{text.compactHint}</p>
       <TextField label={text.upToRevision} value={typed} change={setTyped} required />
     </Dialog>

@@ -12,17 +12,12 @@ export type MemberChange =
   | { readonly kind: 'add' }
   | { readonly kind: 'lead' | 'promote' | 'remove'; readonly member: MemberState };
 
-interface Props {
-  readonly change: MemberChange;
-  readonly close: () => void;
-}
-
 const calls = { lead: 'move-leader', promote: 'promote-member', remove: 'remove-member' } as const;
 
-export function MemberDialog({ change, close }: Props) {
+export function MemberDialog({ change }: { readonly change: MemberChange }) {
   const text = words.value;
   const [force, setForce] = useState(false);
-  if (change.kind === 'add') return <AddMember close={close} />;
+  if (change.kind === 'add') return <AddMember />;
   const { kind, member } = change;
   const name = member.name || member.peerUrls.join();
   const run = async (): Promise<void> => {
@@ -38,7 +33,6 @@ export function MemberDialog({ change, close }: Props) {
       action={text.memberAction[kind]}
       isDangerous={kind === 'remove'}
       run={run}
-      close={close}
     >
       <p>{text.memberHint[kind]}</p>
       {kind === 'remove' && <Check label={text.forceRemoval} checked={force} change={setForce} />}
@@ -46,22 +40,22 @@ export function MemberDialog({ change, close }: Props) {
   );
 }
 
-function AddMember({ close }: Pick<Props, 'close'>) {
+function AddMember() {
   const text = words.value;
   const [peerUrl, setUrl] = useState('http://');
   const [learner, setLearner] = useState(true);
   const [cluster, setCluster] = useState<string>();
-  const run = async (): Promise<void> => {
+  const run = async () => {
     const fields = { peerUrl, learner };
     const { initialCluster } = await call<{ initialCluster: string }>('add-member', fields);
     setCluster(initialCluster);
+    return 'stay';
   };
   return (
     <Dialog
       title={text.addMember}
       action={text.announce}
       run={run}
-      close={close}
       done={
         cluster !== undefined && (
           <>

@@ -1,10 +1,9 @@
 /** The Overview: quorum, members, metrics and recent events. */
 
-import { useState } from 'preact/hooks';
-import type { Update } from '../../src/console/protocol.ts';
+import { ActionButton, DialogButton } from '../parts/action.tsx';
 import { Notice, Section } from '../parts/basics.tsx';
 import { Chart, type Line } from '../parts/chart.tsx';
-import { Dialog } from '../parts/dialog.tsx';
+import { openDialog } from '../parts/dialog.tsx';
 import { hasMember, leader, managed, members, reports, update } from '../state/live.ts';
 import { type Moment, moments } from '../state/metrics.ts';
 import { call } from '../state/server.ts';
@@ -12,7 +11,7 @@ import { mayAdminister, mayChangeMembers, session } from '../state/session.ts';
 import { words } from '../words/words.ts';
 import { Groups } from './groups-table.tsx';
 import { MaintenanceTools } from './maintenance.tsx';
-import { type MemberChange, MemberDialog } from './member-dialogs.tsx';
+import { MemberDialog } from './member-dialogs.tsx';
 import { MembersTable } from './members-table.tsx';
 import { Quorum } from './quorum.tsx';
 import { Roles } from './roles.tsx';
@@ -22,7 +21,6 @@ import { Timeline } from './timeline.tsx';
 
 export function Overview() {
   const text = words.value;
-  const [change, setChange] = useState<MemberChange>();
   if (update.value === undefined) return <p class="empty">{text.loading}</p>;
   if (!hasMember.value)
     return (
@@ -41,13 +39,13 @@ export function Overview() {
         tools={
           mayChangeMembers.value &&
           managed.value === undefined && (
-            <button type="button" class="button" onClick={() => setChange({ kind: 'add' })}>
-              {text.addMember}
-            </button>
+            <DialogButton label={text.addMember}>
+              <MemberDialog change={{ kind: 'add' }} />
+            </DialogButton>
           )
         }
       >
-        <MembersTable begin={setChange} />
+        <MembersTable begin={(change) => openDialog(<MemberDialog change={change} />)} />
       </Section>
       <Groups />
       <div class="charts">
@@ -71,7 +69,6 @@ export function Overview() {
         )}
       </div>
       {session.value?.hasStore === true && <SpaceTable />}
-      {change !== undefined && <MemberDialog change={change} close={() => setChange(undefined)} />}
     </div>
   );
 }
@@ -93,33 +90,21 @@ function linesOf(value: (moment: Moment) => number | null): Line[] {
 function Alarms() {
   const text = words.value;
   const alarms = update.value?.alarms ?? [];
-  const [disarming, disarm] = useState<Update['alarms'][number]>();
   const notices = alarms.map(({ member, alarm }) => {
     const name = members.value.find(({ id }) => id === member)?.name ?? member;
     return (
       <Notice key={`${member} ${alarm}`} kind="bad">
         <span>{alarm === 'no-space' ? text.alarmSpace(name) : text.alarmCorrupt(name)}</span>
         {mayAdminister.value && (
-          <button type="button" class="button" onClick={() => disarm({ member, alarm })}>
-            {text.disarm}
-          </button>
+          <ActionButton
+            label={text.disarm}
+            title={text.disarmConfirm}
+            explanation={text.disarmHint}
+            run={() => call('disarm-alarm', { member, alarm })}
+          />
         )}
       </Notice>
     );
   });
-  return (
-    <>
-      {notices}
-      {disarming !== undefined && (
-        <Dialog
-          title={text.disarmConfirm}
-          action={text.disarm}
-          run={() => call('disarm-alarm', disarming)}
-          close={() => disarm(undefined)}
-        >
-          <p>{text.disarmHint}</p>
-        </Dialog>
-      )}
-    </>
-  );
+  return <>{notices}</>;
 }

@@ -1,11 +1,12 @@
 /** The quorum indicator: one seat per voter, with the required majority underlined. */
-import { leader } from '../state/live.ts';
+import { isSilent, leader } from '../state/live.ts';
 import { present, quorum } from '../state/presence.ts';
 import { words } from '../words/words.ts';
 
 export function Quorum() {
   const text = words.value;
   const { voters, needed, isThere, present: count } = quorum.value;
+  if (isSilent.value) return <h1>{text.stateUnknown}</h1>;
   const currentLeader = leader.value;
   // Reachable voters come first, so that the underline shows whether they form a majority.
   const positions = [...voters].sort(

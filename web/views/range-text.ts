@@ -1,11 +1,10 @@
 /** Describes a permission's key range. */
-import type { KeyPermission } from '../../src/console/protocol.ts';
 import { bytesOf, lineOf } from '../state/bytes.ts';
-import { prefixOf } from '../state/key-ranges.ts';
+import { type EtcdRange, prefixOf } from '../state/key-ranges.ts';
 import { words } from '../words/words.ts';
 
 /** A range of keys, in words. */
-export function rangeText({ key, end }: KeyPermission): string {
+export function rangeText({ key, end }: EtcdRange): string {
   const text = words.value;
   const first = lineOf(bytesOf(key));
   if (end === '') return first;

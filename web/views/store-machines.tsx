@@ -1,18 +1,18 @@
 /** The machines of the store, with their sizes and entries. */
 import { useState } from 'preact/hooks';
-import type { MachinePart, StoredMachine } from '../../src/console/protocol.ts';
+import type { Paged, StoredMachine } from '../../src/console/protocol.ts';
 import { Section } from '../parts/basics.tsx';
+import { Pages, usePages } from '../parts/pages.tsx';
 import { QueryProblem } from '../parts/query-problem.tsx';
 import { Table } from '../parts/table.tsx';
-import { useQuery } from '../state/query.ts';
-import { call } from '../state/server.ts';
 import { numberText, sizeText, words } from '../words/words.ts';
 import { MachineFields } from './machine-fields.tsx';
 
 /** @param isAlone whether the view shows nothing else */
 export function StoreMachines({ isAlone }: { readonly isAlone: boolean }) {
   const text = words.value;
-  const { value: machines, problem } = useQuery<readonly StoredMachine[]>('store-machines');
+  const pages = usePages<Paged<StoredMachine>>('store-machines');
+  const { problem, value: { items: machines } = {} } = pages;
   const [chosen, choose] = useState('');
   const shown = machines?.find(({ name }) => name === chosen) ?? machines?.[0];
   if (machines === undefined || shown === undefined) {
@@ -43,14 +43,15 @@ export function StoreMachines({ isAlone }: { readonly isAlone: boolean }) {
   return (
     <div class="columns even">
       <Section title={text.machines}>
-        <QueryProblem problem={problem} />
-        <Table columns={columns} rows={rows} />
+        <Pages pages={pages} empty={text.noStoreMachines}>
+          {() => <Table columns={columns} rows={rows} />}
+        </Pages>
       </Section>
       <Section key={shown.name} title={shown.name}>
         <MachineFields
           parts={shown.fields}
-          latest={shown.revision}
-          read={(page) => call<MachinePart>('store-machine-part', { machine: shown.name, ...page })}
+          call="store-machine-part"
+          machine={{ machine: shown.name }}
         />
       </Section>
     </div>

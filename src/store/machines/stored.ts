@@ -38,11 +38,15 @@ export interface StoredEntries {
 /** Each takes a few requests. */
 export const listedMachinesMax = 100;
 
-/** The first {@link listedMachinesMax} machines that have been written, by name. */
-export async function storedMachines(core: Core): Promise<StoredMachine[]> {
+/** The first machines that have been written, by name. */
+export async function storedMachines(
+  core: Core,
+  { after, limit = listedMachinesMax }: { after?: string | undefined; limit?: number } = {},
+): Promise<StoredMachine[]> {
   const { key, rangeEnd: end } = rangeOf(machinesPrefix);
   const machines: StoredMachine[] = [];
-  for (let from = key; machines.length < listedMachinesMax;) {
+  let from = after === undefined ? key : rangeOf(prefixOf(after)).rangeEnd;
+  while (machines.length < limit) {
     const [kv] = (await core.client.range(rangeRequest(from, { end, limit: 1, keysOnly: true })))
       .kvs;
     if (kv === undefined) break;

@@ -17,11 +17,12 @@ export interface PurgeOptions extends WriteOptions {
   readonly olderThanMs?: number;
 }
 
-/** Returns the number of deleted items. */
+/** Returns the number of deleted items. @param newest the index entry of the last item to delete */
 export async function purgeQueue(
   { core: { executor }, queue }: Pick<QueueContext, 'core' | 'queue'>,
   state: Exclude<ItemState, 'running'>,
   options: PurgeOptions,
+  newest?: string,
 ): Promise<number> {
   options = readSelection(options, { olderThanMs: 'number' }, writeOptionNames);
   if (!purgeableStates.includes(state))
@@ -29,7 +30,7 @@ export async function purgeQueue(
   const holding = fenceOf(options.holding);
   const { olderThanMs } = options;
   let deleted = 0;
-  let until: string | undefined;
+  let until = newest;
   let trim: Purged['trim'];
   if (olderThanMs !== undefined) {
     const ageMs = durationOf('olderThanMs', olderThanMs);

@@ -1,10 +1,14 @@
-/** The buttons that pause a queue and that retry, cancel or discard items. */
-import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
+/** The buttons that pause a queue, and that change one item, the selected ones, or all in a state. */
+import type { ItemPage, ItemSummary, QueueSummary } from '../../../src/console/queue-protocol.ts';
+import { type ItemAction, statesOf } from '../../../src/operator/item-actions.ts';
 import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
 import { ActionButton } from '../../parts/action.tsx';
 import { showToast } from '../../parts/toast.tsx';
-import { call } from '../../state/server.ts';
-import { words } from '../../words/words.ts';
+import { mayChangeNamed } from '../../state/key-ranges.ts';
+import { call, type Fields } from '../../state/server.ts';
+import { numberText, words } from '../../words/words.ts';
+
+export const mayChangeQueue = (name: string): boolean => mayChangeNamed('queue', name);
 
 export function PauseButton({
   queue: { name, settings, native },
@@ -15,7 +19,7 @@ export function PauseButton({
 }) {
   const text = words.value;
   const action = settings.paused ? 'resume' : 'pause';
-  if (!native) return null;
+  if (!native || !mayChangeQueue(name)) return null;
   return (
     <ActionButton
       isPlain={isPlain}
@@ -27,51 +31,122 @@ export function PauseButton({
   );
 }
 
-interface Target {
-  readonly queue: string;
-  readonly state: ItemState;
-  /** The item to act on. Without it, the buttons apply to all items in the state. */
-  readonly id?: string;
-  readonly runsNoStep?: boolean;
+/** The actions that apply in all of these states. */
+function actionsFor(queue: string, states: readonly ItemState[]): ItemAction[] {
+  if (!mayChangeQueue(queue)) return [];
+  const entries = Object.entries(statesOf) as [ItemAction, readonly ItemState[]][];
+  return entries.flatMap(([action, own]) =>
+    states.every((each) => own.includes(each)) ? action : [],
+  );
 }
 
-export function ItemActions({ queue, state, id, runsNoStep }: Target) {
+const styleOf = (action: ItemAction) => ({
+  dismiss: action === 'cancel' ? words.value.back : undefined,
+  isDangerous: action === 'cancel' || action === 'discard',
+});
+
+async function change(name: string, fields: Fields, shown: number): Promise<void> {
   const text = words.value;
-  if (state === 'completed' || state === 'cancelled') return null;
-  const actions = state === 'failed' ? (['retry', 'discard'] as const) : (['cancel'] as const);
-  const isBulk = id === undefined;
-  const labels = isBulk ? text.bulkAction : text.itemAction;
-  const run = async (action: string): Promise<void> => {
-    const { changed, runNoStep } = await call<{ changed: number; runNoStep?: number }>(
-      isBulk ? 'change-items' : 'change-item',
-      {
-        queue,
-        state,
-        id,
-        action,
-      },
-    );
-    showToast(`${text.itemsChanged(changed)}${runNoStep ? text.itemsRunNoStep(runNoStep) : ''}`);
-  };
+  const { changed, runNoStep } = await call<{ changed: number; runNoStep?: number }>(name, fields);
+  const left = changed < shown ? text.itemsLeft(shown - changed) : '';
+  showToast(
+    `${text.itemsChanged(changed)}${left}${runNoStep ? text.itemsRunNoStep(runNoStep) : ''}`,
+  );
+}
+
+interface Target {
+  readonly queue: string;
+  readonly item: ItemSummary & { readonly retryRunsNoStep?: boolean };
+}
+
+export function ItemActions({ queue, item: { id, state, stamp: seen, retryRunsNoStep } }: Target) {
+  const text = words.value;
   return (
-    <div class="tools">
-      {actions.map((action) => (
+    <>
+      {actionsFor(queue, [state]).map((action) => (
         <ActionButton
           key={action}
-          label={labels[action]}
-          title={
-            isBulk
-              ? text.bulkConfirm(labels[action], text.states[state], queue)
-              : text.actionConfirm(labels[action], id)
-          }
+          label={text.itemAction[action]}
+          title={text.actionConfirm(text.itemAction[action], id)}
           explanation={
-            action === 'retry' && runsNoStep ? text.retryRunsNoStep : text.itemHint[action]
+            action === 'retry' && retryRunsNoStep ? text.retryRunsNoStep : text.itemHint[action]
           }
-          dismiss={action === 'cancel' ? text.back : undefined}
-          isDangerous={action !== 'retry'}
-          run={() => run(action)}
+          {...styleOf(action)}
+          run={() => change('change-item', { queue, id, seen, action }, 1)}
         />
       ))}
-    </div>
+    </>
+  );
+}
+
+export function SelectionActions({
+  queue,
+  items,
+}: {
+  queue: string;
+  items: readonly ItemSummary[];
+}) {
+  const text = words.value;
+  const targets = items.map(({ id, stamp: seen }) => ({ id, seen }));
+  return (
+    <>
+      {actionsFor(
+        queue,
+        items.map(({ state }) => state),
+      ).map((action) => (
+        <ActionButton
+          key={action}
+          label={text.selectionAction[action]}
+          title={text.selectionConfirm(text.verbs[action], items.length, queue)}
+          explanation={text.itemHint[action]}
+          {...styleOf(action)}
+          run={() => change('change-items', { queue, action, items: targets }, items.length)}
+        >
+          <p class="code">{items.map(({ id }) => id).join(', ')}</p>
+        </ActionButton>
+      ))}
+    </>
+  );
+}
+
+export function BulkActions({
+  queue,
+  state,
+  page,
+}: {
+  queue: string;
+  state: ItemState;
+  page: ItemPage;
+}) {
+  const text = words.value;
+  const { total, newest } = page;
+  // Purging also frees the ids of the items that retention has already deleted.
+  const purges = state === 'completed' || state === 'cancelled';
+  return (
+    <>
+      {actionsFor(queue, [state]).map((action) => (
+        <ActionButton
+          key={action}
+          label={purges ? text.purge : text.bulkAction[action]}
+          title={text.bulkConfirm(
+            purges ? text.purge : text.verbs[action],
+            numberText(total),
+            text.states[state],
+            queue,
+          )}
+          explanation={purges ? text.purgeHint : text.itemHint[action]}
+          {...styleOf(action)}
+          run={() =>
+            change(
+              purges ? 'purge-items' : 'change-items',
+              { queue, state, action, total, newest },
+              total,
+            )
+          }
+        >
+          <p class="soft">{text.bulkHint}</p>
+        </ActionButton>
+      ))}
+    </>
   );
 }

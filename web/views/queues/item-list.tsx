@@ -1,110 +1,48 @@
-/** The items in one state, with lookup by id and bulk actions. */
+/** The items in one state, with the actions on all of them. */
 import { useState } from 'preact/hooks';
-import type { ItemSummary, QueueSummary } from '../../../src/console/queue-protocol.ts';
+import type { ItemPage, QueueSummary } from '../../../src/console/queue-protocol.ts';
 import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
 import { isFinished } from '../../../src/primitives/queue/queue-state.ts';
 import { Choice } from '../../parts/basics.tsx';
-import { Pages } from '../../parts/pages.tsx';
-import { goTo, linkTo } from '../../state/route.ts';
-import { timeText, words } from '../../words/words.ts';
-import { ItemActions } from './actions.tsx';
-
-interface ItemListProps {
-  readonly queue: QueueSummary;
-  readonly state: ItemState;
-  readonly selected: string | undefined;
-}
+import { Pages, usePages } from '../../parts/pages.tsx';
+import { words } from '../../words/words.ts';
+import { BulkActions } from './actions.tsx';
+import { ItemRows } from './item-rows.tsx';
 
 export function ItemList({
-  queue: { name: queue, native, counts },
+  queue: { name: queue, native },
   state,
-  selected,
-}: ItemListProps) {
+}: {
+  queue: QueueSummary;
+  state: ItemState;
+}) {
   const text = words.value;
   const [order, setOrder] = useState(native && isFinished(state) ? 'newest' : 'oldest');
-  const find = (event: Event): void => {
-    event.preventDefault();
-    const id = String(new FormData(event.currentTarget as HTMLFormElement).get('item'));
-    goTo('queues', { queue, state, id });
-  };
-  const row = (item: ItemSummary) =>
-    native ? (
-      <a
-        class="item-row"
-        href={linkTo('queues', { queue, state, id: item.id })}
-        aria-current={item.id === selected ? 'true' : undefined}
-      >
-        <Preview item={item} />
-      </a>
-    ) : (
-      <div class="item-row">
-        <Preview item={item} />
-        <ItemActions queue={queue} state={state} id={item.id} />
-      </div>
-    );
-  return (
-    <section class="section item-list" aria-label={text.items}>
-      <div class="tools">
-        {native && (
-          <>
-            <form onSubmit={find}>
-              <input
-                class="input"
-                type="search"
-                name="item"
-                autocomplete="off"
-                aria-label={text.findItem}
-                placeholder={text.findItem}
-              />
-            </form>
-            <Choice
-              label={text.order}
-              options={[
-                ['oldest', text.oldestFirst],
-                ['newest', text.newestFirst],
-              ]}
-              chosen={order}
-              choose={setOrder}
-            />
-          </>
-        )}
-        {counts[state] > 0 && <ItemActions queue={queue} state={state} />}
-      </div>
-      <Pages<ItemSummary>
-        key={order}
-        call="queue-items"
-        fields={{ queue, state, reverse: order === 'newest' }}
-        empty={text.noItems}
-      >
-        {(items) => (
-          <ul>
-            {items.map((item) => (
-              <li key={item.id}>{row(item)}</li>
-            ))}
-          </ul>
-        )}
-      </Pages>
-    </section>
-  );
-}
-
-function Preview({
-  item: { id, name, awaitsCode, attempts, pushedMs, payload, error },
-}: {
-  readonly item: ItemSummary;
-}) {
-  const notes = [
-    name,
-    awaitsCode && words.value.awaitsCode,
-    attempts > 1 && words.value.attemptCount(attempts),
-    pushedMs && timeText(pushedMs),
-  ];
+  const pages = usePages<ItemPage>('queue-items', { queue, state, reverse: order === 'newest' });
   return (
     <>
-      <strong class="code">{id}</strong>
-      <span class="soft small">{notes.filter(Boolean).join(' · ')}</span>
-      <span class="soft code">{payload}</span>
-      {error !== undefined && <span class="bad">{error}</span>}
+      <div class="tools">
+        {native && (
+          <Choice
+            label={text.order}
+            options={[
+              ['oldest', text.oldestFirst],
+              ['newest', text.newestFirst],
+            ]}
+            chosen={order}
+            choose={(chosen) => {
+              setOrder(chosen);
+              pages.setCursors([]);
+            }}
+          />
+        )}
+        {pages.value && pages.value.total > 0 && (
+          <BulkActions queue={queue} state={state} page={pages.value} />
+        )}
+      </div>
+      <Pages pages={pages} empty={text.noItems}>
+        {(items) => <ItemRows queue={queue} items={items} state={state} />}
+      </Pages>
     </>
   );
 }

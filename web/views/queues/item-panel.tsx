@@ -1,23 +1,35 @@
 /** The details of one item. Application data is always rendered as text. */
+import { useEffect, useState } from 'preact/hooks';
 import type { ItemDetails } from '../../../src/console/queue-protocol.ts';
+import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
+import { DialogButton } from '../../parts/action.tsx';
 import { Notice } from '../../parts/basics.tsx';
+import { Omitted } from '../../parts/pages.tsx';
 import { Properties } from '../../parts/properties.tsx';
+import { QueryProblem } from '../../parts/query-problem.tsx';
 import { useQuery } from '../../state/query.ts';
 import { shownAs } from '../../state/value-forms.ts';
 import { timeText, words } from '../../words/words.ts';
-import { ItemActions } from './actions.tsx';
+import { ItemActions, mayChangeQueue } from './actions.tsx';
+import { PushItem } from './push-item.tsx';
 import { RepairActions } from './repair.tsx';
-import { ItemLink, StepTimeline, Waits } from './step-timeline.tsx';
+import { CurrentStep, ItemLink, StepTimeline, Waits } from './step-timeline.tsx';
 
 interface ItemPanelProps {
   readonly queue: string;
   readonly id: string;
   readonly backLink: string;
+  /** Gets the state that the item had when it was first loaded. */
+  readonly onOpened: (state: ItemState) => void;
 }
 
-export function ItemPanel({ queue, id, backLink }: ItemPanelProps) {
+export function ItemPanel({ queue, id, backLink, onOpened }: ItemPanelProps) {
   const text = words.value;
-  const { value: item, problem } = useQuery<ItemDetails | null>('queue-item', { queue, id });
+  const [whole, setWhole] = useState(false);
+  const { value: item, problem } = useQuery<ItemDetails | null>('queue-item', { queue, id, whole });
+  useEffect(() => {
+    if (item) onOpened(item.state);
+  }, [Boolean(item)]);
   return (
     <section class="section item-panel" aria-label={id}>
       <header>
@@ -29,22 +41,28 @@ export function ItemPanel({ queue, id, backLink }: ItemPanelProps) {
             </span>
           )}
         </h2>
-        <div class="tools">
-          {item && (
-            <ItemActions
-              queue={queue}
-              state={item.state}
-              id={id}
-              runsNoStep={item.retryRunsNoStep}
-            />
-          )}
-          {item && <RepairActions queue={queue} item={item} />}
-          <a class="button plain" href={backLink}>
-            {text.close}
-          </a>
-        </div>
+        <a class="button plain" href={backLink}>
+          {text.close}
+        </a>
       </header>
-      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      <div class="tools">
+        {item && <ItemActions queue={queue} item={item} />}
+        {item && mayChangeQueue(queue) && <RepairActions queue={queue} item={item} />}
+        {item?.payload !== undefined && !item.truncated && mayChangeQueue(queue) && (
+          <DialogButton label={text.pushCopy}>
+            <PushItem queue={queue} original={item} />
+          </DialogButton>
+        )}
+      </div>
+      <QueryProblem problem={problem} />
+      {item?.truncated && (
+        <Notice>
+          <span>{text.payloadTruncated}</span>
+          <button type="button" class="button" onClick={() => setWhole(true)}>
+            {text.showAll}
+          </button>
+        </Notice>
+      )}
       {item === null && <p class="empty">{text.itemGone}</p>}
       {item && <Details item={item} />}
     </section>
@@ -53,7 +71,8 @@ export function ItemPanel({ queue, id, backLink }: ItemPanelProps) {
 
 function Details({ item }: { readonly item: ItemDetails }) {
   const text = words.value;
-  const { error, stack = '' } = item;
+  const { error, stack = '', events } = item;
+  const moreEvents = events.total - events.items.length;
   return (
     <>
       <Properties
@@ -63,7 +82,10 @@ function Details({ item }: { readonly item: ItemDetails }) {
           [text.codeVersion]: item.version,
           [text.attempts]: item.attempts,
           [text.failedStep]: item.failedStep,
-          [text.storedEvents]: item.events.join(', ') || undefined,
+          [text.storedEvents]:
+            [...events.items, ...(moreEvents > 0 ? [text.andMore(String(moreEvents))] : [])].join(
+              ', ',
+            ) || undefined,
           [text.priority]: item.priority || undefined,
           [text.group]: item.group,
           [text.instance]: item.by,
@@ -74,32 +96,33 @@ function Details({ item }: { readonly item: ItemDetails }) {
         }}
       />
       {item.retryRunsNoStep && <Notice kind="warn">{text.retryRunsNoStep}</Notice>}
-      {item.parents.length > 0 && (
+      {item.parents.total > 0 && (
         <>
           <h3>{text.parents}</h3>
           <ul class="item-links" aria-label={text.parents}>
-            {item.parents.map((parent, at) => (
+            {item.parents.items.map((parent, at) => (
               <li key={at}>
                 <ItemLink item={parent} />
               </li>
             ))}
+            <Omitted list={item.parents} />
           </ul>
         </>
       )}
+      <CurrentStep item={item} />
       <Waits item={item} />
-      {item.steps.length + item.crashes.length > 0 && <StepTimeline item={item} />}
       {error !== undefined && (
         <>
           <h3>{text.lastError}</h3>
           <pre class="shown trace">{stack.includes(error) ? stack : `${error}\n${stack}`}</pre>
         </>
       )}
+      {item.steps.length + item.crashes.length > 0 && <StepTimeline item={item} />}
       <Data title={text.progress} value={item.progress || undefined} />
       <Data
         title={item.encoding === 'base64' ? `${text.payload} (base64)` : text.payload}
         value={item.payload}
       />
-      {item.truncated && <p class="soft">{text.payloadTruncated}</p>}
       <Data title={text.result} value={item.result || undefined} />
     </>
   );

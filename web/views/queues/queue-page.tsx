@@ -2,24 +2,37 @@
 import { useState } from 'preact/hooks';
 import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
 import { type ItemState, itemStates } from '../../../src/primitives/queue/lifecycle.ts';
+import { DialogButton } from '../../parts/action.tsx';
 import { Notice } from '../../parts/basics.tsx';
 import { Chart } from '../../parts/chart.tsx';
 import { Properties } from '../../parts/properties.tsx';
+import { QueryProblem } from '../../parts/query-problem.tsx';
+import { newSearch, useSearch } from '../../state/item-search.ts';
 import { useQuery } from '../../state/query.ts';
 import { linkTo, route } from '../../state/route.ts';
 import { useRates } from '../../state/throughput.ts';
 import { durationText, numberText, spanText, words } from '../../words/words.ts';
-import { PauseButton } from './actions.tsx';
+import { mayChangeQueue, PauseButton } from './actions.tsx';
 import { ItemList } from './item-list.tsx';
 import { ItemPanel } from './item-panel.tsx';
+import { SearchForm, SearchResults } from './item-search.tsx';
+import { PushItem } from './push-item.tsx';
 import { ScheduleList } from './schedule-list.tsx';
 
 export function QueuePage({ name }: { readonly name: string }) {
   const text = words.value;
   const { value: queue, problem } = useQuery<QueueSummary>('queue', { queue: name });
+  // A store that is not finalized forgets a queue as soon as it is empty.
+  if (queue?.native && !queue.exists)
+    return (
+      <Notice kind="warn">
+        <span>{text.noSuchQueue(name)}</span>
+        <a href={linkTo('queues')}>{text.queues}</a>
+      </Notice>
+    );
   return (
     <div class="queue">
-      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      <QueryProblem problem={problem} />
       {queue?.native === false && <Notice kind="warn">{text.notFinalized}</Notice>}
       {queue !== undefined && <Summary queue={queue} />}
       {queue !== undefined && <Items queue={queue} />}
@@ -47,7 +60,14 @@ function Summary({ queue }: { readonly queue: QueueSummary }) {
             <a href={linkTo('queues')}>{text.queues}</a> / {name}{' '}
             {paused && <span class="state-badge">{text.paused}</span>}
           </h1>
-          <PauseButton queue={queue} />
+          <div class="tools">
+            {native && mayChangeQueue(name) && (
+              <DialogButton label={text.newItem}>
+                <PushItem queue={name} />
+              </DialogButton>
+            )}
+            <PauseButton queue={queue} />
+          </div>
         </header>
         <Properties
           values={{
@@ -75,14 +95,15 @@ function Items({ queue }: { readonly queue: QueueSummary }) {
   const text = words.value;
   const { name, counts, native } = queue;
   const { details } = route.value;
-  // Chosen once, so that the tab does not jump when the counts change.
-  const [initial] = useState<ItemState>(() =>
+  // Without a state in the URL, the tab follows the open item, and not the counts.
+  const [initial, setInitial] = useState<ItemState>(() =>
     counts.failed > 0 || !native
       ? 'failed'
       : (itemStates.find((each) => counts[each] > 0) ?? 'waiting'),
   );
   const state = itemStates.find((each) => each === details.get('state')) ?? initial;
   const id = details.get('id') || undefined;
+  const [search, setSearch] = useSearch(name);
   return (
     <>
       <nav class="state-tabs" aria-label={text.items}>
@@ -91,20 +112,29 @@ function Items({ queue }: { readonly queue: QueueSummary }) {
             key={each}
             data-state={each}
             href={linkTo('queues', { queue: name, state: each })}
-            aria-current={each === state ? 'page' : undefined}
+            aria-current={each === state && !search ? 'page' : undefined}
+            onClick={() => setSearch(undefined)}
           >
             {text.states[each]}{' '}
             <strong class={counts[each] === 0 ? 'soft' : ''}>{numberText(counts[each])}</strong>
           </a>
         ))}
       </nav>
+      {native && <SearchForm start={(filter) => setSearch(filter && newSearch(queue, filter))} />}
       <div class="queue-items">
-        <ItemList key={state} queue={queue} state={state} selected={id} />
+        <section class="section item-list" aria-label={text.items}>
+          {search ? (
+            <SearchResults queue={name} search={search} setSearch={setSearch} />
+          ) : (
+            <ItemList key={state} queue={queue} state={state} />
+          )}
+        </section>
         {id !== undefined && (
           <ItemPanel
             key={id}
             queue={name}
             id={id}
+            onOpened={setInitial}
             backLink={linkTo('queues', { queue: name, state })}
           />
         )}

@@ -1,8 +1,10 @@
 /** The Queues view: a table of all queues, or the queue that the URL names. */
+
+import type { Paged } from '../../../src/console/protocol.ts';
 import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
 import { itemStates } from '../../../src/primitives/queue/lifecycle.ts';
 import { Section } from '../../parts/basics.tsx';
-import { Pages } from '../../parts/pages.tsx';
+import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
 import { linkTo, route } from '../../state/route.ts';
 import { useRates } from '../../state/throughput.ts';
@@ -11,9 +13,12 @@ import { PauseButton } from './actions.tsx';
 import { QueuePage } from './queue-page.tsx';
 
 export function Queues() {
-  const text = words.value;
   const name = route.value.details.get('queue');
-  if (name) return <QueuePage key={name} name={name} />;
+  return name ? <QueuePage key={name} name={name} /> : <QueueTable />;
+}
+
+function QueueTable() {
+  const text = words.value;
   const numbers = [...itemStates.map((state) => text.states[state]), text.throughput, text.oldest];
   const columns = [
     { title: text.queue },
@@ -22,7 +27,7 @@ export function Queues() {
   ];
   return (
     <Section title={text.queues}>
-      <Pages<QueueSummary> call="queues" empty={text.noQueues}>
+      <Pages pages={usePages<Paged<QueueSummary>>('queues')} empty={text.noQueues}>
         {(queues) => <Table columns={columns} rows={queues.map(rowOf)} />}
       </Pages>
     </Section>

@@ -2,13 +2,12 @@
 
 import { useState } from 'preact/hooks';
 import type { ItemDetails, KeyQuestion } from '../../../src/console/queue-protocol.ts';
+import { DialogButton } from '../../parts/action.tsx';
 import { Notice } from '../../parts/basics.tsx';
 import { Dialog } from '../../parts/dialog.tsx';
 import { Select, TextArea, TextField } from '../../parts/inputs.tsx';
 import { showToast } from '../../parts/toast.tsx';
-import { refresh } from '../../state/query.ts';
 import { call } from '../../state/server.ts';
-import { mayWrite } from '../../state/session.ts';
 import { words } from '../../words/words.ts';
 import { titleOf } from './step-timeline.tsx';
 
@@ -16,29 +15,24 @@ interface Target {
   readonly queue: string;
   readonly item: ItemDetails;
 }
-type DialogProps = Target & { readonly close: () => void };
 
 export function RepairActions({ queue, item }: Target) {
   const text = words.value;
-  // The item is captured on click, so a live update cannot change what the user is confirming.
-  const [open, setOpen] = useState<{ Form: typeof RetryFrom; item: ItemDetails }>();
-  if (!mayWrite.value) return null;
   const button = (label: string, Form: typeof RetryFrom) => (
-    <button type="button" class="button" onClick={() => setOpen({ Form, item })}>
-      {label}
-    </button>
+    <DialogButton label={label}>
+      <Form queue={queue} item={item} />
+    </DialogButton>
   );
   const { state, steps } = item;
   return (
     <>
       {state === 'failed' && steps.some(({ from }) => from) && button(text.retryFrom, RetryFrom)}
       {state !== 'completed' && state !== 'cancelled' && button(text.sendEvent, SendEvent)}
-      {open && <open.Form queue={queue} item={open.item} close={() => setOpen(undefined)} />}
     </>
   );
 }
 
-function RetryFrom({ queue, item: { id, steps, failedStep }, close }: DialogProps) {
+function RetryFrom({ queue, item: { id, stamp: seen, steps, failedStep } }: Target) {
   const text = words.value;
   const choices = steps.filter(({ from }) => from !== undefined);
   const [from, setFrom] = useState(
@@ -52,23 +46,24 @@ function RetryFrom({ queue, item: { id, steps, failedStep }, close }: DialogProp
     setQuestion(undefined);
     setKeys('');
   };
-  const run = async (): Promise<void> => {
+  const run = async () => {
     if (question !== undefined && keys === '') throw new Error(text.keysMissing);
-    const fields = { queue, id, action: 'retry', from, keys: keys || undefined, asksForKeys: true };
-    const reply = await call<{ question?: KeyQuestion }>('change-item', fields).finally(refresh);
-    if (reply.question !== undefined) return setQuestion(reply.question);
-    showToast(text.itemsChanged(1));
-    close();
+    const fields = {
+      queue,
+      id,
+      seen,
+      action: 'retry',
+      from,
+      keys: keys || undefined,
+      asksForKeys: true,
+    };
+    const reply = await call<{ question?: KeyQuestion }>('change-item', fields);
+    setQuestion(reply.question);
+    return reply.question === undefined ? showToast(text.itemsChanged(1)) : 'stay';
   };
   const action = text.itemAction.retry;
   return (
-    <Dialog
-      title={text.actionConfirm(action, id)}
-      action={action}
-      run={run}
-      close={close}
-      done={false}
-    >
+    <Dialog title={text.actionConfirm(action, id)} action={action} run={run}>
       <Select
         label={text.fromStep}
         options={choices.map((step) => [step.from!, titleOf(step)] as const)}
@@ -100,18 +95,18 @@ function RetryFrom({ queue, item: { id, steps, failedStep }, close }: DialogProp
   );
 }
 
-function SendEvent({ queue, item: { id, steps }, close }: DialogProps) {
+function SendEvent({ queue, item: { id, stamp: seen, steps } }: Target) {
   const text = words.value;
   const awaited = steps.find(({ kind, endedMs }) => kind === 'wait' && endedMs === undefined);
   const [name, setName] = useState(awaited?.name ?? '');
   const [value, setValue] = useState('');
   const run = async (): Promise<void> => {
-    const fields = { queue, id, name, value };
-    const { isAwaited } = await call<{ isAwaited: boolean }>('send-event', fields).finally(refresh);
-    showToast(isAwaited ? text.eventSent : text.eventStored(name));
+    const fields = { queue, id, seen, name, value };
+    const { isAwaited } = await call<{ isAwaited: boolean }>('send-event', fields);
+    showToast(isAwaited ? text.eventSent : text.eventStored(name.trim()));
   };
   return (
-    <Dialog title={text.sendEventTo(id)} action={text.send} run={run} close={close}>
+    <Dialog title={text.sendEventTo(id)} action={text.send} run={run}>
       <TextField label={text.eventName} value={name} change={setName} isCode required />
       <TextArea label={text.eventValue} value={value} change={setValue} rows={4} />
     </Dialog>

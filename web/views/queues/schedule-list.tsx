@@ -1,9 +1,11 @@
-/** The stored schedules of a queue, with a search by id and a button to pause or resume each. */
+/** The stored schedules of a queue, with a search by id and buttons to pause, resume and delete each. */
 import { useState } from 'preact/hooks';
+import type { Paged } from '../../../src/console/protocol.ts';
 import type { ScheduleSummary } from '../../../src/console/queue-protocol.ts';
 import { ActionButton } from '../../parts/action.tsx';
-import { Pages } from '../../parts/pages.tsx';
+import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
+import { mayChangeNamed } from '../../state/key-ranges.ts';
 import { linkTo } from '../../state/route.ts';
 import { call } from '../../state/server.ts';
 import { durationText, numberText, timeText, words } from '../../words/words.ts';
@@ -12,8 +14,9 @@ export function ScheduleList({ queue }: { readonly queue: string }) {
   const text = words.value;
   const { title, find, empty, lastItem, skipped } = text.storedSchedules;
   const [prefix, setPrefix] = useState('');
+  const pages = usePages<Paged<ScheduleSummary>>('queue-schedules', { queue, prefix });
   const columns = [
-    ...[text.name, text.runsAt, text.nextRun, lastItem].map((title) => ({ title })),
+    ...[text.name, text.payload, text.runsAt, text.nextRun, lastItem].map((title) => ({ title })),
     { title: skipped, isNumber: true },
     { title: text.actions, isTools: true },
   ];
@@ -27,15 +30,13 @@ export function ScheduleList({ queue }: { readonly queue: string }) {
           autocomplete="off"
           aria-label={find}
           placeholder={find}
-          onInput={(event) => setPrefix(event.currentTarget.value)}
+          onInput={(event) => {
+            setPrefix(event.currentTarget.value);
+            pages.setCursors([]);
+          }}
         />
       </header>
-      <Pages<ScheduleSummary>
-        key={prefix}
-        call="queue-schedules"
-        fields={{ queue, prefix }}
-        empty={empty}
-      >
+      <Pages pages={pages} empty={empty}>
         {(items) => <Table columns={columns} rows={items.map((each) => rowOf(queue, each))} />}
       </Pages>
     </section>
@@ -46,12 +47,19 @@ function rowOf(queue: string, schedule: ScheduleSummary) {
   const text = words.value;
   const { id, payload, cron, timeZone, everyMs, paused, nextMs, lastItemId, skipped } = schedule;
   const { every, ended, hint } = text.storedSchedules;
-  const action = paused ? 'resume' : 'pause';
-  const withoutNext = paused ? text.paused : ended;
+  const { hasEnded, encoding, stamp: seen } = schedule;
+  const toggles = hasEnded ? [] : ([paused ? 'resume' : 'pause'] as const);
+  const actions = mayChangeNamed('stored-schedule', queue) ? [...toggles, 'delete' as const] : [];
+  const labels = { ...text.queueAction, delete: text.delete };
+  const withoutNext = hasEnded ? ended : text.paused;
+  const shownPayload = (
+    <code class="payload">{encoding === 'base64' ? `${payload} (base64)` : payload}</code>
+  );
   const cells = [
-    <span key="id" class="code" title={payload}>
+    <span key="id" class="code">
       {id}
     </span>,
+    shownPayload,
     everyMs === undefined ? `${cron} (${timeZone})` : every(durationText(everyMs)),
     nextMs === undefined ? withoutNext : timeText(nextMs),
     lastItemId === undefined ? (
@@ -62,14 +70,19 @@ function rowOf(queue: string, schedule: ScheduleSummary) {
       </a>
     ),
     numberText(skipped),
-    <ActionButton
-      key="action"
-      isPlain
-      label={text.queueAction[action]}
-      title={text.actionConfirm(text.queueAction[action], id)}
-      explanation={hint[action]}
-      run={() => call('change-schedule', { queue, id, action })}
-    />,
+    actions.map((action) => (
+      <ActionButton
+        key={action}
+        isPlain
+        isDangerous={action === 'delete'}
+        label={labels[action]}
+        title={text.actionConfirm(labels[action], id)}
+        explanation={hint[action]}
+        run={() => call('change-schedule', { queue, id, seen, action })}
+      >
+        {shownPayload}
+      </ActionButton>
+    )),
   ];
   return { key: id, cells };
 }

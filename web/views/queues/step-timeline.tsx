@@ -5,6 +5,7 @@ import type {
   ItemRef,
   StepDetails,
 } from '../../../src/console/queue-protocol.ts';
+import { Notice } from '../../parts/basics.tsx';
 import { linkTo } from '../../state/route.ts';
 import { durationText, timeText, words } from '../../words/words.ts';
 
@@ -18,6 +19,20 @@ export function ItemLink({ item: { queue, id } }: { readonly item: ItemRef }) {
 
 export const titleOf = ({ branch, name }: StepDetails): string =>
   branch === undefined ? name : `${branch} › ${name}`;
+
+/** The start of a step's first attempt is not recorded, so that one is known only by the step before it. */
+export function CurrentStep({ item }: { readonly item: ItemDetails }) {
+  const text = words.value;
+  const { state, steps, resumedMs = 0, nowMs } = item;
+  if (state !== 'running' || steps.length === 0) return null;
+  const running = steps.filter(({ isRunning }) => isRunning);
+  if (running.length > 0)
+    return <Notice>{text.runningStep(running.map(titleOf).join(', '))}</Notice>;
+  const last = steps.reduce((a, b) => ((b.endedMs ?? 0) >= (a.endedMs ?? 0) ? b : a));
+  if (last.endedMs === undefined) return null;
+  const tookMs = nowMs - Math.max(last.endedMs, resumedMs);
+  return <Notice>{text.runningAfter(titleOf(last), durationText(tookMs))}</Notice>;
+}
 
 /** What must happen before a suspended run goes on. */
 export function Waits({ item: { state, steps } }: { readonly item: ItemDetails }) {
@@ -41,7 +56,9 @@ export function Waits({ item: { state, steps } }: { readonly item: ItemDetails }
             </li>
           );
         })}
-        {waits.length > waitsShownMax && <li class="soft">…</li>}
+        {waits.length > waitsShownMax && (
+          <li class="soft">{text.andMore(String(waits.length - waitsShownMax))}</li>
+        )}
       </ul>
     </>
   );
@@ -109,7 +126,8 @@ function withCrashes(steps: readonly StepDetails[], crashes: readonly CrashDetai
   return rows;
 }
 
-function stateOf({ kind, error, endedMs, result, hasLost }: Row): string {
+function stateOf({ kind, error, endedMs, result, hasLost, isRunning }: Row): string {
+  if (isRunning) return 'running';
   if (hasLost && result === undefined) return 'cancelled';
   if (error !== undefined) return endedMs === undefined ? 'delayed' : 'failed';
   return kind !== 'sleep' && kind !== 'wait' && endedMs !== undefined ? 'completed' : 'sleeping';

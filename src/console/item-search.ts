@@ -1,0 +1,46 @@
+/**
+ * Searches the items of one state, newest first, so that it ends while items keep arriving. It reads the
+ * pages of `list()`, between which a member serves other calls, and returns after a slice of time.
+ */
+import type { Place } from '../operator/item-changes.ts';
+import { matcherOf } from '../operator/item-filter.ts';
+import { listItems, type Page } from '../primitives/queue/inspect.ts';
+import { itemStates } from '../primitives/queue/lifecycle.ts';
+import { entryOf, type RecordItem } from '../primitives/queue/queue-state.ts';
+import { nameOfWire } from '../store/backends/key-layout.ts';
+import type { Reply } from '../store/runtime/calls.ts';
+import type { Fields } from './fields.ts';
+import { pageItems, type SearchSlice } from './queue-protocol.ts';
+
+const sliceMs = 200;
+const itemsPerRead = 100;
+
+export async function searchItems({ core, queue }: Place, fields: Fields): Promise<SearchSlice> {
+  const { clock, executor } = core;
+  const state = fields.oneOf('state', itemStates);
+  const limit = Math.min(pageItems, fields.integer('limit', pageItems));
+  const matches = matcherOf({
+    text: fields.optionalText('text'),
+    sinceMs: fields.optionalInteger('sinceMs'),
+    untilMs: fields.optionalInteger('untilMs'),
+  });
+  const endMs = clock.monotonicMs() + sliceMs;
+  const ids: string[] = [];
+  let scanned = 0;
+  let cursor = fields.optionalText('cursor');
+  do {
+    const args = { queue, state, cursor, limit: itemsPerRead, reverse: true };
+    const { value, blobs, nowMs }: Reply<Page> = await executor.run(listItems, args);
+    const offsetMs = clock.wallMs() - nowMs;
+    for (const item of value.items) {
+      scanned++;
+      const id = nameOfWire(item.id);
+      const { name, error, blob = -1, pushedMs } = item;
+      if (!matches({ id, name, error, value: blobs[blob], pushedMs: pushedMs! + offsetMs }))
+        continue;
+      if (ids.push(id) >= limit) return { ids, scanned, next: entryOf(item as RecordItem) };
+    }
+    cursor = value.cursor;
+  } while (cursor !== undefined && clock.monotonicMs() < endMs);
+  return { ids, scanned, next: cursor };
+}

@@ -1,0 +1,146 @@
+/** The console's calls that search and change queue items. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { ItemPage, SearchSlice } from '../../src/console/queue-protocol.ts';
+import { readsAtOnceMax } from '../../src/console/server.ts';
+import { cancelItem } from '../../src/primitives/queue/manage.ts';
+import { memoryStore } from '../../src/store.ts';
+import { until } from '../processes/waiting.ts';
+import { call, failedQueue, mount } from './queue-fixtures.ts';
+
+async function open() {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  const url = await mount(store);
+  const ask = (name: string, fields = {}) => call(url, name, { queue: 'q', ...fields });
+  const page = async (state: string) =>
+    (await ask('queue-items', { state })) as unknown as ItemPage;
+  return { store, queue: store.queue('q'), ask, page };
+}
+
+describe.each(['active', 'not active'])('while the level of this release is %s', (level) => {
+  async function opened() {
+    const rig = await open();
+    const { cluster } = rig.store.core.executor;
+    const has = cluster.has.bind(cluster);
+    if (level !== 'active')
+      vi.spyOn(cluster, 'has').mockImplementation((name) => name !== 'item-stamps' && has(name));
+    return rig;
+  }
+
+  test.each([
+    ['retry', 'failed'],
+    ['discard', 'failed'],
+    ['cancel', 'delayed'],
+    ['run-now', 'delayed'],
+  ])('%s leaves another item with the same id alone', async (action, state) => {
+    const { store, queue, ask, page } = await opened();
+    const add = async () => {
+      if (state === 'failed') await failedQueue(store, 'q', 1);
+      else await queue.push(1, { id: 'id/0', delayMs: 3_600_000 });
+      return { id: 'id/0', action, seen: (await page(state)).items[0]!.stamp };
+    };
+    const first = await add();
+    await queue.cancel('id/0');
+    await queue.discard('id/0');
+    const second = await add();
+    expect(await ask('change-item', first)).toMatchObject({ code: 'conflict' });
+    expect(await ask('change-items', { action, items: [first] })).toEqual({ changed: 0 });
+    expect(await ask('send-event', { ...first, name: 'e', value: '' })).toMatchObject({
+      code: 'conflict',
+    });
+    expect(await queue.get('id/0')).toMatchObject({ state });
+    expect(await ask('change-item', second)).toEqual({ changed: 1 });
+    expect((await queue.get('id/0'))?.state).not.toBe(state);
+  });
+
+  test('an action on all items leaves those alone that came after the count', async () => {
+    const { queue, ask, page } = await opened();
+    await queue.pushMany(Array.from({ length: 150 }, (_, value) => ({ id: `a${value}`, value })));
+    const { total, newest } = await page('waiting');
+    await queue.cancel('a0');
+    await queue.push(0, { id: 'later' });
+    const fields = { action: 'cancel', state: 'waiting', total, newest };
+    expect(await ask('change-items', fields)).toEqual({ changed: 149 });
+    const cancelled = await page('cancelled');
+    await queue.cancel('later');
+    expect(await ask('purge-items', { state: 'cancelled', newest: cancelled.newest })).toEqual({
+      changed: 150,
+    });
+    expect((await page('cancelled')).items).toMatchObject([{ id: 'later' }]);
+  });
+});
+
+test('the rule itself checks the stamp, so an item that starts at the last moment is not cancelled', async () => {
+  const { store, queue, page } = await open();
+  await queue.push(1, { id: 'a' });
+  const seen = (await page('waiting')).items[0]!.stamp;
+  const started = Promise.withResolvers<void>();
+  const ended = Promise.withResolvers<void>();
+  void queue.work(() => {
+    started.resolve();
+    return ended.promise;
+  });
+  await started.promise;
+  expect((await store.core.executor.run(cancelItem, { queue: 'q', id: 'a', seen })).value).toBe(
+    false,
+  );
+  ended.resolve();
+  await queue.result('a');
+});
+
+test('a search finds part of an id, name, payload or error, within a time, and continues after its limit', async () => {
+  const { store, queue, ask } = await open();
+  await failedQueue(store, 'q', 1);
+  await queue.pushMany(Array.from({ length: 250 }, (_, value) => ({ id: `n${value}.`, value })));
+  await queue.push({ path: 'C:\\Müller "A"' }, { id: 'x', name: 'Welcome (mail)' });
+  const search = async (fields: object) => {
+    const ids: string[] = [];
+    let cursor: string | undefined;
+    do {
+      const slice = (await ask('search-items', {
+        state: 'waiting',
+        ...fields,
+        cursor,
+      })) as unknown as SearchSlice;
+      ids.push(...slice.ids);
+      cursor = slice.next;
+    } while (cursor !== undefined);
+    return ids;
+  };
+  expect(await search({ text: ' n0. ' })).toEqual(['n0.']);
+  for (const text of ['welcome (', 'c:\\MÜLLER "a']) expect(await search({ text })).toEqual(['x']);
+  expect(await search({ state: 'failed', text: 'out of stock' })).toEqual(['id/0']);
+  expect(new Set(await search({ text: '.' })).size).toBe(250);
+  const [before, after] = [Date.now() - 600_000, Date.now() + 600_000];
+  expect(await search({ sinceMs: before, untilMs: after })).toHaveLength(251);
+  expect([await search({ sinceMs: after }), await search({ untilMs: before })]).toEqual([[], []]);
+});
+
+test('pausing a misspelt queue creates none, and a repeated push adds no second item', async () => {
+  const { store, ask } = await open();
+  expect(await ask('change-queue', { action: 'pause' })).toMatchObject({ code: 'invalid-name' });
+  expect(await store.queues()).toEqual([]);
+  const push = () => ask('push-item', { id: 'a', payload: btoa('1') });
+  expect([await push(), await push()]).toMatchObject([{ id: 'a' }, { code: 'item-exists' }]);
+});
+
+test("reads that hang take only a few of a browser's connections, and hold up no action", async () => {
+  const { store, ask } = await open();
+  const { client } = store.core;
+  const range = client.range.bind(client);
+  const resumed = Promise.withResolvers<void>();
+  const hanging = vi.spyOn(client, 'range').mockImplementation(async (...args) => {
+    await resumed.promise;
+    return range(...args);
+  });
+  const read = () => ask('key', { key: btoa('k') });
+  const first = Array.from({ length: readsAtOnceMax }, read);
+  await until('the reads to hang', () => hanging.mock.calls.length === readsAtOnceMax);
+  expect(await read()).toMatchObject({ code: 'too-many-requests' });
+  expect(await ask('put', { key: btoa('k'), value: '', modRevision: 0 })).toMatchObject({
+    done: true,
+  });
+  resumed.resolve();
+  await Promise.all(first);
+  expect(await read()).toHaveProperty('state');
+});
