@@ -1,7 +1,15 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
-import { type Act, decodeLink, encodeLink, type SessionLink, type TimedAction } from './session.ts';
+import {
+  type Act,
+  actionsMax,
+  decodeLink,
+  encodeLink,
+  linkable,
+  type SessionLink,
+  type TimedAction,
+} from './session.ts';
 
 const name = fc.constantFrom('a', 'b', 'c', 'm7', 'm99');
 const text = fc
@@ -86,9 +94,20 @@ it.each([
   [`${good}&do=5:write:a:k:%0A`, 'value is invalid'],
   [`${good}&do=5:write:a:k:%F0`, 'URL-encoded'],
   [`${good}&do=${new Array(501).fill('5:add').join(';')}`, 'more than 500'],
-  [`${good}&do=${'x'.repeat(20_000)}`, 'too long'],
+  [`${good}&do=${'x'.repeat(400_000)}`, 'too long'],
 ])('decoding fails with link-damaged for the invalid link %s', (link, why) => {
   expect(() => decodeLink(link)).toThrow(
     expect.objectContaining({ code: 'link-damaged', message: expect.stringContaining(why) }),
   );
 });
+
+it.each(['👩‍💻', '🏴󠁧󠁢󠁳󠁣󠁴󠁿', 'a\tb\u202e\ud800', '界'.repeat(40)])(
+  'the longest run that writes %j opens',
+  (text) => {
+    const act = linkable({ do: 'write', member: 'a', key: text, value: text });
+    const actions = Array.from({ length: actionsMax }, (_, atMs) => ({ ...act, atMs }));
+    const link = { kind: 'raft', seed: 1, members: 3, actions } as const;
+    expect(decodeLink(encodeLink(link))).toEqual(link);
+    if (!text.includes('\t')) expect(act).toMatchObject({ value: text });
+  },
+);

@@ -34,15 +34,16 @@ export interface Session {
 /** The content of a shared URL: a session and a playback position in it. */
 export interface SessionLink extends Session {
   /** The guided tour that is being shown. */
-  readonly tour?: string;
+  readonly tour?: string | undefined;
   /** The playback position, as an event count. */
   readonly event?: number;
 }
 
 export const actionsMax = 500;
-const linkCharactersMax = 20_000;
+/** Enough for the most actions with the longest texts. */
+const linkCharactersMax = 400_000;
 /** An hour. */
-const timeMsMax = 3_600_000;
+export const timeMsMax = 3_600_000;
 const eventMax = 10_000_000;
 const membersMax = { raft: 7, gossip: 100 } as const;
 const sidesMax = 10;
@@ -65,8 +66,15 @@ const fields = {
 } as const satisfies Record<Act['do'], readonly string[]>;
 
 const isName = (text: string): boolean => /^[a-z]\d{0,2}$/.test(text);
-/** Strings are displayed verbatim, so they must be short and have no invisible characters. */
-const isShort = (text: string): boolean => /^[^\p{C}\p{Zl}\p{Zp}]{1,40}$/u.test(text);
+/** Strings are displayed verbatim. Of the invisible characters, only the joiners and tags of emoji and scripts may occur. */
+const hidden = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}[\p{Cf}--[\u200C\u200D\u{E0020}-\u{E007F}]]]/gv;
+const shown = (text: string): string => [...text.replace(hidden, '\uFFFD')].slice(0, 40).join('');
+const isShort = (text: string): boolean => text !== '' && shown(text) === text;
+
+/** The action, with only such text as a link can hold. */
+export function linkable(act: Act): Act {
+  return act.do === 'write' ? { ...act, key: shown(act.key), value: shown(act.value) } : act;
+}
 
 /**
  * Encodes a session and playback position as a short, readable URL fragment, without the `#`.

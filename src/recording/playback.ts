@@ -69,6 +69,10 @@ export class Playback {
     return this.#replayFrom(this.#checkpoints[checkpoint]!, end);
   }
 
+  event(index: number): Recorded {
+    return this.#events[index]!;
+  }
+
   /** How many events have happened by a time. */
   countAt(timeMs: number): number {
     return partitionPoint(0, this.length, (at) => this.#events[at]!.atMs <= timeMs);

@@ -64,6 +64,82 @@ test('killing the leader from the page elects another, and a copied link reopens
   await expect.poll(() => seen(there), { timeout: patienceMs }).toEqual(await seen(page));
 });
 
+const press = (page: Page, name: string | RegExp) =>
+  page.getByRole('button', { name, exact: true }).click();
+const stepOf = async (page: Page): Promise<number> =>
+  Number(/\d+/.exec(await page.locator('.tour-step header span').innerText()));
+
+async function startTour(title: string): Promise<Page> {
+  const page = await pages.open(pathToFileURL(file).href);
+  await press(page, '10×');
+  // A selection from before must not get in the way.
+  await member(page, /term/).first().press('Enter');
+  await page.locator('.tours').getByText(title, { exact: true }).click();
+  await page.locator('.tour-step').waitFor();
+  return page;
+}
+
+async function copiedLink(page: Page): Promise<string> {
+  await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+  await press(page, 'Copy link');
+  await page.getByText('Copied a link to this moment.').waitFor();
+  return page.evaluate<string>('navigator.clipboard.readText()');
+}
+
+type Move = (page: Page) => Promise<unknown>;
+const play: Move = (page) => press(page, 'Play');
+const write: Move = (page) => press(page, 'Write');
+const pressing =
+  (name: string): Move =>
+  (page) =>
+    press(page, name);
+const on =
+  (standing: RegExp, action: string): Move =>
+  async (page) => {
+    await member(page, standing).first().press('Enter');
+    await press(page, action);
+  };
+const broadcasting =
+  (value: string): Move =>
+  async (page) => {
+    await page.getByLabel('Value').fill(value);
+    await press(page, /^Broadcast from/);
+  };
+const killAndWriteTwice: Move = async (page) => {
+  for (const move of [on(/Follower/, 'Kill'), write, write]) {
+    await move(page);
+    await page.getByRole('button', { name: 'Copy link', disabled: false }).waitFor();
+  }
+};
+
+test.each<[string, Move[]]>([
+  ['Election', [play, play, on(/Leader/, 'Kill'), play, on(/Down/, 'Start')]],
+  ['Replication', [play, write, play, killAndWriteTwice, on(/Down/, 'Start')]],
+  ['Safety', [play, pressing('Partition'), write, play, write, pressing('Heal all')]],
+  ['Membership changes', [play, pressing('Add a member'), play, on(/Follower/, 'Remove')]],
+  [
+    'Gossip',
+    [broadcasting('👩‍💻'), play, pressing('Partition'), broadcasting('1'), pressing('Heal all')],
+  ],
+])(
+  'the tour %s can be finished as its text says, and its link opens there',
+  async (title, moves) => {
+    const page = await startTour(title);
+    for (const [at, move] of moves.entries()) {
+      await move(page);
+      await expect.poll(() => stepOf(page), { timeout: patienceMs }).toBe(at + 2);
+      await page.getByRole('button', { name: 'Play', exact: true }).waitFor();
+    }
+    await page.locator('.tour-step').getByRole('button', { name: 'Close' }).waitFor();
+    expect(await page.locator('main').innerText()).not.toContain('NaN');
+    const there = await pages.open(await copiedLink(page));
+    expect(await stepOf(there)).toBe(moves.length + 1);
+    await there.getByRole('slider').press('Home');
+    await expect.poll(() => stepOf(there)).toBe(1);
+  },
+  120_000,
+);
+
 const account = machine({
   state: { balance: cell(0) },
   commands: {

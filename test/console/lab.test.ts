@@ -1,7 +1,11 @@
 /**
  * Playback speed and member layout in the laboratory, the interactive simulation in the browser.
  */
+
 import { expect, it } from 'vitest';
+import { GossipLaboratory } from '../../src/lab/gossip-laboratory.ts';
+import { RaftLaboratory } from '../../src/lab/raft-laboratory.ts';
+import { Playback } from '../../src/recording/playback.ts';
 import {
   positionsOf,
   scatterPositions,
@@ -9,6 +13,8 @@ import {
   wideFrame,
 } from '../../web/lab/geometry.ts';
 import { paceOf } from '../../web/lab/state/pace.ts';
+import { TourProgress } from '../../web/lab/tours/progress.ts';
+import { tours } from '../../web/lab/tours/tours.ts';
 
 it('playback slows down so that the fastest message in flight is visible, and speeds through idle time', () => {
   const flightShownMs = (wayMs: number, others: readonly number[] = []): number =>
@@ -57,3 +63,29 @@ it('draws links from edge to edge, with the two directions side by side', () => 
   ];
   expect([there[0].y, back[0].y]).toEqual([5, -5]);
 });
+
+it.each(Object.entries(tours))(
+  '"Do it for me" finishes the tour %s',
+  async (_, { session, steps }) => {
+    const laboratory = new (session.kind === 'raft' ? RaftLaboratory : GossipLaboratory)(session);
+    const playback = new Playback(laboratory.events);
+    const progress = new TourProgress(steps, playback);
+    const stepNow = () => progress.stepAt(laboratory.events.length);
+    // The page opens once every member has reported, which must be before the first step ends.
+    const reported = () =>
+      laboratory.events.flatMap((each) => (each.type === 'replica' ? each.member : []));
+    while (session.kind === 'raft' && new Set(reported()).size < session.members)
+      await laboratory.advance(100);
+    expect(stepNow()).toBe(0);
+    while (stepNow() < steps.length - 1 && laboratory.nowMs < 60_000) {
+      await laboratory.advance(100);
+      const act = steps[stepNow()]!.action?.(playback.after(laboratory.events.length));
+      if (act === undefined) continue;
+      laboratory.act(act);
+      for (const endMs = laboratory.nowMs + 20; laboratory.nowMs < endMs;)
+        await laboratory.advance(20);
+    }
+    expect(stepNow()).toBe(steps.length - 1);
+    expect(progress.stepAt(progress.ends[1]! - 1)).toBe(1);
+  },
+);

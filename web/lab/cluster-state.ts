@@ -17,3 +17,12 @@ export function leaderOf(now: Moment): MemberMoment | undefined {
 export function isPartitioned({ links, sides }: Moment): boolean {
   return sides.length > 1 || [...links.values()].some(({ state }) => state === 'cut');
 }
+
+/** The leader with too few others for a quorum, and the rest. */
+export function sidesAgainstLeader(now: Moment): readonly (readonly string[])[] {
+  const leader = leaderOf(now);
+  const others = runningIn(now).filter((each) => each !== leader);
+  const names = [...(leader ? [leader] : []), ...others].map(({ name }) => name);
+  const minority = names.slice(0, Math.max(1, Math.ceil(names.length / 2) - 1));
+  return [minority, [...now.members.keys()].filter((name) => !minority.includes(name))];
+}

@@ -1,5 +1,8 @@
 /** Picks the initial content: an embedded recording, the moment in the URL, or a new run. */
+
 import { decodeLink } from '../../../src/lab/session.ts';
+import type { TourName } from '../tours/en.ts';
+import { tours } from '../tours/tours.ts';
 import { enter } from './laboratory.ts';
 import { play } from './player.ts';
 import { embeddedRecording, openRecording, problem } from './recordings.ts';
@@ -22,8 +25,9 @@ async function restoreFromUrl(): Promise<boolean> {
   const text = location.hash.slice(1);
   if (text === '') return false;
   try {
-    const { event, ...session } = decodeLink(text);
-    await enter(session, event);
+    const { event: events, tour, ...session } = decodeLink(text);
+    const isKnown = Object.hasOwn(tours, tour ?? '');
+    await enter(session, { events, tour: isKnown ? (tour as TourName) : undefined });
     problem.value = '';
     return true;
   } catch (error) {

@@ -2,23 +2,34 @@
  * The live simulation. It runs slightly ahead of playback so that in-flight messages can be drawn. A
  * user action replays the seed up to the displayed moment and branches from there.
  */
+
 import { batch, signal } from '@preact/signals';
 import { GossipLaboratory } from '../../../src/lab/gossip-laboratory.ts';
 import type { Laboratory } from '../../../src/lab/laboratory.ts';
 import { RaftLaboratory } from '../../../src/lab/raft-laboratory.ts';
-import { type Act, encodeLink, type Session } from '../../../src/lab/session.ts';
+import {
+  type Act,
+  actionsMax,
+  encodeLink,
+  linkable,
+  type Session,
+  timeMsMax,
+} from '../../../src/lab/session.ts';
+import { showToast } from '../../parts/toast.tsx';
+import type { TourName } from '../tours/en.ts';
+import { words } from '../words/words.ts';
 import { count, goTo, load, pause, play, timeMs } from './player.ts';
+import { selected } from './selected.ts';
 
 /** How far the simulation runs ahead of playback: longer than almost any message's latency. */
 const aheadMs = 40;
 /** The most simulated time to advance at once while waiting for an event. */
 const idleMsMax = 5_000;
 
-/** The most simulated time to replay when restoring a session: one hour. */
-const startMsMax = 3_600_000;
-
 /** The parameters of the running simulation, or undefined if there is none. */
 export const session = signal<Session | undefined>(undefined);
+/** The tour that the simulation belongs to. */
+export const tour = signal<TourName | undefined>(undefined);
 /** Whether the simulation is being replayed from its seed. */
 export const isBusy = signal(false);
 
@@ -28,15 +39,25 @@ let isAdvancing = false;
 /**
  * Starts a simulation and shows it after `events` events, or by default once all members are up.
  */
-export async function enter(wanted: Session, events?: number): Promise<void> {
+export async function enter(
+  wanted: Session,
+  {
+    events,
+    tour: name,
+  }: { readonly events?: number | undefined; readonly tour?: TourName | undefined } = {},
+): Promise<void> {
+  tour.value = undefined;
+  selected.value = undefined;
   const simulation = begin(wanted);
   const isReached = (): boolean =>
     events === undefined
       ? reportingMembers(simulation) === wanted.members
       : simulation.events.length >= events;
-  while (!isReached() && simulation.nowMs < startMsMax && running === simulation)
+  while (!isReached() && simulation.nowMs < timeMsMax && running === simulation)
     await simulation.advance(idleMsMax);
-  if (running === simulation) show(simulation, events ?? simulation.events.length);
+  if (running !== simulation) return;
+  show(simulation, events ?? simulation.events.length);
+  tour.value = name;
 }
 
 /** How many members have reported their state. */
@@ -53,11 +74,14 @@ export async function act(wanted: Act): Promise<void> {
   // Actions are scheduled at whole milliseconds.
   const atMs = Math.ceil(timeMs.value);
   const actions = before.actions.filter((action) => action.atMs <= timeMs.value);
+  // Every moment must fit in a link.
+  if (actions.length >= actionsMax || atMs > timeMsMax) return showToast(words.value.runIsFull);
   const simulation = begin({ ...before, actions });
-  while (simulation.nowMs < atMs && running === simulation)
-    await simulation.advance(atMs - simulation.nowMs);
+  // Also at time 0, because the first call starts the simulation.
+  do await simulation.advance(atMs - simulation.nowMs);
+  while (simulation.nowMs < atMs && running === simulation);
   if (running !== simulation) return;
-  simulation.act(wanted);
+  simulation.act(linkable(wanted));
   show(simulation, simulation.events.length);
   play();
 }
@@ -66,12 +90,15 @@ export async function act(wanted: Act): Promise<void> {
 export function leave(): void {
   running = undefined;
   session.value = undefined;
+  tour.value = undefined;
+  selected.value = undefined;
+  isBusy.value = false;
 }
 
 /** A URL of this page that restores the displayed moment. */
 export function linkHere(): string {
   const here = location.href.replace(/#.*$/s, '');
-  return `${here}#${encodeLink({ ...running!.session, event: count.value })}`;
+  return `${here}#${encodeLink({ ...running!.session, tour: tour.value, event: count.value })}`;
 }
 
 function begin(wanted: Session): Laboratory {
@@ -100,8 +127,9 @@ async function runUntil(laboratory: Laboratory, untilMs: number): Promise<void> 
   isAdvancing = true;
   const endMs = laboratory.nowMs + idleMsMax;
   const needsMoreEvents = (): boolean =>
-    laboratory.nowMs < untilMs ||
-    (laboratory.events.length <= count.value && laboratory.nowMs < endMs);
+    laboratory.nowMs < timeMsMax &&
+    (laboratory.nowMs < untilMs ||
+      (laboratory.events.length <= count.value && laboratory.nowMs < endMs));
   try {
     while (laboratory === running && needsMoreEvents()) await laboratory.advance(aheadMs);
   } finally {

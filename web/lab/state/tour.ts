@@ -1,34 +1,46 @@
 /** The active tour and its step. Playback pauses at each new step. */
-import { effect, signal, untracked } from '@preact/signals';
+import { batch, computed, effect } from '@preact/signals';
 import type { TourName } from '../tours/en.ts';
+import { TourProgress } from '../tours/progress.ts';
 import { tours } from '../tours/tours.ts';
-import { enter } from './laboratory.ts';
-import { moment, pause } from './player.ts';
+import { enter, tour } from './laboratory.ts';
+import { count, goTo, isPlaying, pause, playback } from './player.ts';
+import { selected } from './selected.ts';
 
 export interface ActiveTour {
   readonly name: TourName;
   readonly step: number;
 }
 
-export const activeTour = signal<ActiveTour | undefined>(undefined);
+const progress = computed(
+  () => tour.value && new TourProgress(tours[tour.value].steps, playback.value),
+);
+const step = computed(() => progress.value?.stepAt(count.value));
 
-export async function startTour(name: TourName): Promise<void> {
-  activeTour.value = undefined;
-  await enter(tours[name].session);
-  activeTour.value = { name, step: 0 };
-}
+export const activeTour = computed<ActiveTour | undefined>(
+  () => tour.value && { name: tour.value, step: step.value! },
+);
+
+export const startTour = (name: TourName): Promise<void> =>
+  enter(tours[name].session, { tour: name });
 
 export function endTour(): void {
-  activeTour.value = undefined;
+  tour.value = undefined;
 }
 
+let shown: number | undefined;
 effect(() => {
-  const now = moment.value;
-  const at = untracked(() => activeTour.value);
-  if (at === undefined || !tours[at.name].steps[at.step]!.isDone(now)) return;
-  // Advance the tour only after the current playback position has been rendered.
-  queueMicrotask(() => {
-    pause();
-    activeTour.value = { ...at, step: at.step + 1 };
-  });
+  const before = shown;
+  shown = step.value;
+  if (before === undefined || shown === undefined || shown <= before) return;
+  // A frame can play many events, but the text describes the first that ended the step.
+  const end = isPlaying.peek() ? progress.peek()!.ends[before] : undefined;
+  // After the action that ended the step has resumed playback.
+  queueMicrotask(() =>
+    batch(() => {
+      pause();
+      selected.value = undefined;
+      if (end !== undefined) goTo(end);
+    }),
+  );
 });

@@ -4,7 +4,7 @@
  */
 import type { Act, Session } from '../../../src/lab/session.ts';
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
-import { isPartitioned, leaderOf, runningIn } from '../cluster-state.ts';
+import { isPartitioned, leaderOf, runningIn, sidesAgainstLeader } from '../cluster-state.ts';
 import { sidesOf } from '../geometry.ts';
 import type { TourName } from './en.ts';
 
@@ -32,6 +32,9 @@ const end: Step = { isDone: () => false };
 const healPartition = (now: Moment): Act | undefined =>
   isPartitioned(now) ? { do: 'split', sides: [] } : undefined;
 
+const cutLinksOf = ({ links }: Moment, name: string): number =>
+  [...links.values()].filter(({ from, state }) => from === name && state === 'cut').length;
+
 function allAgree(now: Moment): boolean {
   const [first, ...others] = runningIn(now);
   return first !== undefined && others.every((each) => each.commit === first.commit);
@@ -57,7 +60,7 @@ const election: Tour = {
     },
     leaderElected,
     {
-      isDone: (now) => all(now).some(({ process }) => process === 'down'),
+      isDone: (now) => all(now).some(({ process }) => process === 'down') && !leaderOf(now),
       action: (now) => {
         const leader = leaderOf(now);
         return leader && { do: 'kill', member: leader.name };
@@ -82,7 +85,7 @@ const election: Tour = {
 };
 
 const replication: Tour = {
-  session: { kind: 'raft', seed: 2, members: 3, actions: [] },
+  session: { kind: 'raft', seed: 6, members: 3, actions: [] },
   steps: [
     leaderElected,
     {
@@ -115,14 +118,8 @@ const safety: Tour = {
   steps: [
     leaderElected,
     {
-      isDone: isPartitioned,
-      action: (now) => {
-        const [leader, [follower]] = [leaderOf(now), followers(now)];
-        if (leader === undefined || follower === undefined) return undefined;
-        const minority = [leader.name, follower.name];
-        const majority = all(now).flatMap(({ name }) => (minority.includes(name) ? [] : [name]));
-        return { do: 'split', sides: [minority, majority] };
-      },
+      isDone: (now) => all(now).every(({ name }) => cutLinksOf(now, name) >= 2),
+      action: (now) => leaderOf(now) && { do: 'split', sides: sidesAgainstLeader(now) },
     },
     {
       isDone: (now) => all(now).some((each) => hasUncommitted(each) && each.role === 'leader'),
@@ -168,44 +165,44 @@ const membership: Tour = {
   ],
 };
 
-/** The most recently gossiped value, and how many members know it. */
-function latestRumour(now: Moment): { readonly value: string; readonly known: number } {
-  const countByValue = new Map<string, number>();
-  for (const { heard } of now.members.values()) {
-    for (const value of heard.keys()) countByValue.set(value, (countByValue.get(value) ?? 0) + 1);
-  }
-  const value = [...countByValue.keys()].sort().at(-1) ?? '';
-  return { value, known: countByValue.get(value) ?? 0 };
+/** For each gossiped value, the share of the running members that know it. */
+function reachOf(now: Moment): number[] {
+  const running = runningIn(now);
+  const counts = new Map<string, number>();
+  for (const { heard } of running)
+    for (const value of heard.keys()) counts.set(value, (counts.get(value) ?? 0) + 1);
+  return [...counts.values()].map((count) => count / running.length);
 }
 
-/** Gives the first member a value to gossip, unless it is already the latest one. */
-function broadcast(now: Moment, value: string): Act | undefined {
-  const [member = ''] = now.members.keys();
-  if (latestRumour(now).value === value) return undefined;
-  return { do: 'write', member, key: 'news', value };
+const allKnowAll = (now: Moment): boolean => reachOf(now).every((share) => share === 1);
+
+/** Gives a member a new value to gossip, unless one is still spreading. */
+function broadcast(now: Moment): Act | undefined {
+  const [first] = runningIn(now);
+  if (first === undefined || !allKnowAll(now)) return undefined;
+  let value = 1;
+  while (first.heard.has(String(value))) value++;
+  return { do: 'write', member: first.name, key: 'news', value: String(value) };
 }
 
 const gossip: Tour = {
   session: { kind: 'gossip', seed: 1, members: 100, actions: [] },
   steps: [
     {
-      isDone: (now) => latestRumour(now).known >= 8,
-      action: (now) => broadcast(now, '1'),
+      isDone: (now) => reachOf(now).some((share) => share >= 0.08),
+      action: broadcast,
     },
-    { isDone: (now) => latestRumour(now).known === now.members.size },
+    { isDone: allKnowAll },
     {
       isDone: (now) => now.sides.length > 1,
       action: (now) => ({ do: 'split', sides: sidesOf([...now.members.keys()]) }),
     },
     {
-      isDone: (now) => {
-        const { value, known } = latestRumour(now);
-        return value !== '1' && known > 0.4 * now.members.size;
-      },
-      action: (now) => broadcast(now, '2'),
+      isDone: (now) => reachOf(now).some((share) => share > 0.4 && share < 1),
+      action: broadcast,
     },
     {
-      isDone: (now) => now.sides.length === 0 && latestRumour(now).known === now.members.size,
+      isDone: (now) => now.sides.length === 0 && allKnowAll(now),
       action: healPartition,
     },
     end,

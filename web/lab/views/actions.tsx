@@ -3,11 +3,11 @@ import { useState } from 'preact/hooks';
 import type { Act } from '../../../src/lab/session.ts';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { linkKey } from '../../../src/recording/moment.ts';
-import { isPartitioned, leaderOf, runningIn } from '../cluster-state.ts';
+import { isPartitioned, leaderOf, runningIn, sidesAgainstLeader } from '../cluster-state.ts';
 import { ringMax, sidesOf } from '../geometry.ts';
 import { act, session } from '../state/laboratory.ts';
 import { moment } from '../state/player.ts';
-import { selected } from '../state/selected.ts';
+import { isSelected, selected } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { shownMembers } from './picture.tsx';
 
@@ -19,10 +19,13 @@ export function Actions() {
   return (
     <section class="actions" aria-label={text.actions}>
       <div class="tools">
-        {chosen === undefined && (isGossip ? <GossipActions /> : <ClusterActions />)}
+        {chosen === undefined && (
+          <p class="soft small">{isGossip ? text.selectGossipMember : text.selectMemberOrLink}</p>
+        )}
         {chosen !== undefined && 'member' in chosen && <MemberActions name={chosen.member} />}
         {chosen !== undefined && 'between' in chosen && <LinkActions between={chosen.between} />}
       </div>
+      <div class="tools">{isGossip ? <GossipActions /> : <ClusterActions />}</div>
       {isGossip ? <BroadcastForm /> : <WriteForm />}
     </section>
   );
@@ -30,13 +33,14 @@ export function Actions() {
 
 function ClusterActions() {
   const text = words.value;
+  const isSplit = isPartitioned(moment.value);
   return (
     <>
-      <p class="soft small">{text.selectMemberOrLink}</p>
       <SimulationButton label={text.addMember} action={{ do: 'add' }} />
-      {isPartitioned(moment.value) && (
-        <SimulationButton label={text.healAll} action={{ do: 'split', sides: [] }} />
-      )}
+      <SimulationButton
+        label={isSplit ? text.healAll : text.split}
+        action={{ do: 'split', sides: isSplit ? [] : sidesAgainstLeader(moment.value) }}
+      />
     </>
   );
 }
@@ -48,7 +52,6 @@ function GossipActions() {
   const halves = isSplit ? [] : sidesOf(shownMembers(moment.value).map(({ name }) => name));
   return (
     <>
-      <p class="soft small">{text.selectGossipMember}</p>
       {members.size > 0 && (
         <SimulationButton
           label={isSplit ? text.healAll : text.split}
@@ -132,13 +135,17 @@ function SimulationButton({ label, action }: { readonly label: string; readonly 
   );
 }
 
+/** A member that is down or paused would ignore a write. */
+function selectedRunning(): string | undefined {
+  return runningIn(moment.value).find(({ name }) => isSelected({ member: name }))?.name;
+}
+
 /** A form that writes a key through the selected member, or by default the leader. */
 function WriteForm() {
   const text = words.value;
   const [key, setKey] = useState('x');
   const [value, setValue] = useState('1');
-  const chosen = selected.value;
-  const member = chosen !== undefined && 'member' in chosen ? chosen.member : undefined;
+  const member = selectedRunning();
   const target = member ?? (leaderOf(moment.value) ?? runningIn(moment.value)[0])?.name;
   return (
     <form
@@ -177,9 +184,7 @@ function WriteForm() {
 function BroadcastForm() {
   const text = words.value;
   const [value, setValue] = useState('1');
-  const chosen = selected.value;
-  const [first = ''] = moment.value.members.keys();
-  const member = chosen !== undefined && 'member' in chosen ? chosen.member : first;
+  const member = selectedRunning() ?? runningIn(moment.value)[0]?.name ?? 'm0';
   return (
     <form
       class="write"

@@ -4,7 +4,6 @@ import { Choice } from '../../parts/basics.tsx';
 import { showToast, Toast } from '../../parts/toast.tsx';
 import { ringMax } from '../geometry.ts';
 import { enter, isBusy, linkHere, session } from '../state/laboratory.ts';
-import { endTour } from '../state/tour.ts';
 import { words } from '../words/words.ts';
 
 /** Cluster sizes to choose from. The small ones simulate Raft, and 100 simulates gossip. */
@@ -17,7 +16,6 @@ export function SessionBar() {
   const now = session.value;
   if (now === undefined) return null;
   const startRun = (members: number): void => {
-    endTour();
     const kind = members > ringMax ? 'gossip' : 'raft';
     void enter({ kind, members, seed: Math.floor(Math.random() * seedMax), actions: [] });
   };

@@ -103,6 +103,7 @@ export const en = {
 
   tours: 'Tours',
   stepOf: (step: number, steps: number) => `${step} of ${steps}`,
+  runIsFull: 'This run is too long for a link. Rewind it, or start a new one.',
   doIt: 'Do it for me',
   continueTour: 'Continue',
   endTour: 'End the tour',

@@ -128,6 +128,7 @@ export const zh: Words = {
 
   tours: '导览',
   stepOf: (step, steps) => `${step} / ${steps}`,
+  runIsFull: '本次运行过长，无法存入链接。请回退，或重新开始。',
   doIt: '替我完成',
   continueTour: '继续播放',
   endTour: '结束导览',
