@@ -55,6 +55,11 @@ import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import type { Store } from './store/store.ts';
 import { storeOn } from './store/store-on.ts';
 
+export {
+  type EventRequest,
+  type EventResponse,
+  eventStream,
+} from './adapters/event-stream/event-stream.ts';
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { ClusterOptions } from './cluster/options.ts';
 export type { SpaceUsage } from './kv/space/usage.ts';

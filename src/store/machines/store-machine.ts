@@ -25,6 +25,7 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
+import { type Streamable, streamable } from '../runtime/streamable.ts';
 import { noteCaller, noteUnkeyedCommand } from './caller.ts';
 import { ChangeListener } from './change-listener.ts';
 import { CommandCall, type CommandInit } from './command-call.ts';
@@ -339,10 +340,13 @@ export class StoreMachine<
     const { live } = this.#open;
     const input = encodeValue(given);
     const id = `${this.#state.id}/${name.length}/${name}${latin1(input)}`;
-    return viewOf({
+    const view = viewOf({
       tasks: live.tasks,
       signals: [options.signal, this.#closed],
       open: () => live.open(id, (copy, reads) => this.#ask(query, decodeValue(input), copy, reads)),
+    });
+    return Object.assign(view, {
+      [streamable]: { core: this.#core, signal: options.signal } satisfies Streamable,
     });
   }
 

@@ -1,4 +1,5 @@
 /** Reads an item's output. A reader holds one page, and asks for the next only when it has delivered that. */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import {
@@ -16,6 +17,7 @@ import type { Reply } from '../runtime/calls.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { perStore } from '../runtime/per-store.ts';
 import { SharedPolls } from '../runtime/shared-polls.ts';
+import { type Streamable, streamable } from '../runtime/streamable.ts';
 import type { OutputEvent, OutputOptions, OutputReader, OutputSoFar } from './types.ts';
 
 type Page = Reply<OutputPage | null>;
@@ -156,7 +158,9 @@ export function followOutput(
   }
 
   const events = follow();
+  const reopen = (cursor = after) => followOutput(context, id, { after: cursor, signal });
   return {
+    ...{ [streamable]: { core: context.core, signal, reopen } satisfies Streamable },
     hasMore,
     next: () => events.next(),
     return: () => {
