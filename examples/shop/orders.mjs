@@ -13,7 +13,11 @@ export async function fulfilOrder(order, run, { instance, updates, stock }) {
     await announce('charging');
     // A crash can come after the charge but before the step is recorded. The step's id is the same on
     // every attempt, so the bank recognizes the repeat.
-    const payment = await charge({ order: run.id, cents: order.cents }, { key: id, signal });
+    const payment = await callBank(
+      'charges',
+      { order: run.id, cents: order.cents },
+      { key: id, signal },
+    );
     if (payment.approved) return payment.receipt;
     await stock.commands.release(run.id, { signal });
     await announce('declined');
@@ -36,8 +40,15 @@ export async function fulfilOrder(order, run, { instance, updates, stock }) {
   return { receipt };
 }
 
-async function charge(payment, { key, signal }) {
-  const response = await fetch(`${process.env.BANK_URL}/charges`, {
+/** Runs at least once for an order that was cancelled, as in the console. Each part may be repeated. */
+export async function undoOrder({ id, value }, { signal, writes }, { instance, updates, stock }) {
+  await callBank('refunds', { order: id }, { key: id, signal });
+  await stock.commands.release(id, { signal });
+  writes.publish(updates, { ...value, id, status: 'cancelled', instance });
+}
+
+async function callBank(path, payment, { key, signal }) {
+  const response = await fetch(`${process.env.BANK_URL}/${path}`, {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'idempotency-key': key },
     body: JSON.stringify(payment),

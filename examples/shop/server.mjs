@@ -9,7 +9,7 @@ import { localSessions } from 'quorate/express-session';
 import { runService } from 'quorate/service';
 import { json } from 'quorate/store';
 import { streamChannel, streamQuery, streamTopic } from './live-updates.mjs';
-import { fulfilOrder } from './orders.mjs';
+import { fulfilOrder, undoOrder } from './orders.mjs';
 import { products, stockMachine } from './stock.mjs';
 
 const instance = process.env.INSTANCE;
@@ -38,8 +38,8 @@ const options = {
 let port;
 await runService(options, async ({ store, server, onClose }) => {
   const orders = store.workflow('orders');
-  const stock = await store.machine('stock', stockMachine(orders));
   const updates = store.topic('order-updates');
+  const stock = await store.machine('stock', stockMachine(orders, updates));
   // Missing one of these does no harm, so they are not stored.
   const glances = store.channel('glances');
   const reports = store.cache('reports', json(), { ttlMs: 600_000, staleMs: 60_000 });
@@ -115,6 +115,7 @@ await runService(options, async ({ store, server, onClose }) => {
 
   void orders.work((order, run) => fulfilOrder(order, run, { instance, updates, stock }), {
     concurrency: 5,
+    onCancelled: (item, run) => undoOrder(item, run, { instance, updates, stock }),
   });
 
   port = server.address().port;

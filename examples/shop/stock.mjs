@@ -10,7 +10,7 @@ export const products = new Map([
   ['espresso-machine', { cents: 129_000, units: 10 }],
 ]);
 
-export function stockMachine(orders) {
+export function stockMachine(orders, updates) {
   return machine({
     state: { sold: map(), reservations: map() },
     commands: {
@@ -24,6 +24,7 @@ export function stockMachine(orders) {
         reservations.set(id, { product, isReleased: false });
         // The order's workflow exists exactly if this reservation does.
         writes.push(orders, { product, cents }, { id });
+        writes.publish(updates, { id, product, status: 'waiting' });
       },
       release({ sold, reservations }, id) {
         const { product, isReleased } = reservations.get(id);

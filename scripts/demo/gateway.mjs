@@ -18,6 +18,8 @@ const kill = /** @type {const} */ ('kill');
 export function gateway(platform) {
   /** @type {Map<string | undefined, { order: string, receipt: string }>} by idempotency key */
   const charges = new Map();
+  /** @type {Set<string>} */
+  const refunds = new Set();
   const app = express();
   app.use(checkHost);
   app.use('/demo', express.json());
@@ -31,6 +33,11 @@ export function gateway(platform) {
     return response.json({ approved: true, receipt: charge.receipt });
   });
 
+  app.post('/demo/bank/refunds', (request, response) => {
+    refunds.add(request.body.order);
+    response.json({});
+  });
+
   app.get('/demo/status', (_request, response) => {
     const { instances, activity, failure } = platform;
     response.json({
@@ -39,6 +46,7 @@ export function gateway(platform) {
       failure,
       possible: [...operations, kill].filter((each) => platform.obstacle(each) === undefined),
       charges: [...charges.values()],
+      refunds: [...refunds],
     });
   });
 

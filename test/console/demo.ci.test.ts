@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { untilFaultTolerant } from '../package/fault-tolerance.ts';
+import { runOnBucket, untilFaultTolerant } from '../package/fault-tolerance.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
@@ -32,6 +32,22 @@ async function openDemo() {
 test('in the demo shop, an order completes and is charged once although its instance is killed, and no deploy or restart oversells', async () => {
   const { demo, url, data, page, orders } = await openDemo();
   await untilFaultTolerant(join(data, 'bucket'));
+
+  const operate = (...args: string[]) => runOnBucket(join(data, 'bucket'), 'queue', ...args);
+  const coffee = page.getByRole('button', { name: 'Buy coffee' });
+  await operate('pause', 'orders');
+  await coffee.click();
+  await orders.getByText('Wait for a worker').waitFor();
+  await coffee.getByText('48 in stock').waitFor();
+  await operate(
+    'cancel',
+    'orders',
+    /Order (.+):/.exec(await orders.getByRole('link').innerText())![1]!,
+  );
+  await operate('resume', 'orders');
+  await orders.getByText('Cancelled').waitFor();
+  await coffee.getByText('49 in stock').waitFor();
+  await orders.evaluate((card) => card.remove());
 
   const grinder = page.getByRole('button', { name: 'Buy a grinder' });
   await grinder.getByText('3 in stock').waitFor();

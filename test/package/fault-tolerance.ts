@@ -9,11 +9,13 @@ import { until } from '../processes/waiting.ts';
 
 const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
+export const runOnBucket = (bucket: string, ...args: string[]) =>
+  promisify(execFile)(process.execPath, [cli, ...args, '--bucket', bucket]);
+
 /** Waits until the self-managing cluster with this bucket directory can lose any one replica. */
 export function untilFaultTolerant(bucket: string): Promise<void> {
-  const args = [cli, 'status', '--bucket', bucket, '--json'];
   return until('the cluster to tolerate a failure', () =>
-    promisify(execFile)(process.execPath, args).then(
+    runOnBucket(bucket, 'status', '--json').then(
       ({ stdout }) => JSON.parse(stdout).cluster?.failuresTolerated > 0,
       // The command fails while there is no leader.
       () => false,

@@ -1,5 +1,7 @@
 /** The shop's page. `/demo` is served by `npm run demo`, and all other paths reach an instance. */
 const labels = {
+  waiting: 'Wait for a worker',
+  cancelled: 'Cancelled',
   charging: 'Charge',
   declined: 'Card declined',
   packing: 'Pack',
@@ -18,7 +20,7 @@ document.querySelector('#operations').addEventListener('submit', (event) => {
   event.preventDefault();
   post('demo/operations', { operation: event.submitter.value });
 });
-new EventSource('updates').addEventListener('message', ({ data }) => showUpdate(JSON.parse(data)));
+follow('updates', showUpdate);
 for (const button of document.querySelectorAll('#products button')) {
   const body = new Blob([JSON.stringify({ product: button.value })], { type: 'application/json' });
   button.addEventListener('pointerenter', () => navigator.sendBeacon('glances', body));
@@ -31,12 +33,15 @@ pollDemo();
 pollSummary();
 
 /** Only while the tab is visible, because a browser opens at most six connections to a host. */
-function follow(path, show) {
-  const source = document.hidden ? undefined : new EventSource(path);
-  source?.addEventListener('message', ({ data }) => show(JSON.parse(data)));
+function follow(path, show, after = '') {
+  const source = document.hidden ? undefined : new EventSource(`${path}?after=${after}`);
+  source?.addEventListener('message', ({ data, lastEventId }) => {
+    after = lastEventId;
+    show(JSON.parse(data));
+  });
   const restart = () => {
     source?.close();
-    follow(path, show);
+    follow(path, show, after);
   };
   document.addEventListener('visibilitychange', restart, { once: true });
 }
@@ -75,16 +80,18 @@ async function post(path, body, { retries = 0 } = {}) {
 
 function showUpdate({ id, product, status, instance }) {
   const card = cards.get(id) ?? addCard(id, product);
+  // A step's last message can arrive after the cancellation.
+  if (card.dataset.status === 'cancelled') return;
   const steps = card.querySelector('ol');
   const previous = steps.lastElementChild;
   if (previous?.className === 'active') {
     // The same status twice in a row means that a step was interrupted and has started again.
-    const interrupted = card.dataset.status === status;
+    const interrupted = card.dataset.status === status || status === 'cancelled';
     previous.className = interrupted ? 'failed' : 'done';
     if (interrupted) previous.append(' (interrupted)');
   }
-  const style = { shipped: 'done', declined: 'failed' }[status] ?? 'active';
-  steps.append(listItem(`${labels[status]} on ${instance}`, style));
+  const style = { shipped: 'done', declined: 'failed', cancelled: 'failed' }[status] ?? 'active';
+  steps.append(listItem(labels[status] + (instance ? ` on ${instance}` : ''), style));
   card.dataset.status = status;
 
   const kill = card.querySelector('button');
@@ -96,7 +103,7 @@ function showUpdate({ id, product, status, instance }) {
 function addCard(id, product) {
   const card = document.querySelector('#order').content.firstElementChild.cloneNode(true);
   const link = card.querySelector('a');
-  link.textContent = `Order ${id.split('-')[0]}: ${product}`;
+  link.textContent = `Order ${id}: ${product}`;
   link.href = `console/#/queues?${new URLSearchParams({ queue: 'orders', id })}`;
   const kill = card.querySelector('button');
   kill.addEventListener('click', () => post('demo/kill', { instance: kill.value }));
@@ -110,7 +117,7 @@ async function pollDemo() {
   const list = document.querySelector('#instances');
   try {
     const response = await fetch('demo/status');
-    const { instances, activity, failure, possible, charges } = await response.json();
+    const { instances, activity, failure, possible, charges, refunds } = await response.json();
     list.replaceChildren(
       ...instances.map(({ name, state }) =>
         listItem(`Instance ${name}: ${state}`, stateStyles[state]),
@@ -122,10 +129,9 @@ async function pollDemo() {
     }
     for (const [id, card] of cards) {
       const count = charges.filter(({ order }) => order === id).length;
-      setText(
-        card.querySelector('.charges'),
-        ['Not charged', 'Charged once'][count] ?? `Charged ${count} times`,
-      );
+      const charged = ['Not charged', 'Charged once'][count] ?? `Charged ${count} times`;
+      const isRefunded = count > 0 && refunds.includes(id);
+      setText(card.querySelector('.charges'), isRefunded ? `${charged}, refunded` : charged);
       const kill = card.querySelector('button');
       const state = instances.find(({ name }) => name === kill.value)?.state;
       kill.disabled = state !== 'up' || !possible.includes('kill');
