@@ -54,9 +54,9 @@ export function mutableCopy(frozen: object): object {
     return copy;
   }
   const copy: Record<string, unknown> = { ...frozen };
-  for (const name in copy) {
+  for (const name of Object.keys(copy)) {
     const inner = copy[name];
-    if (isObject(inner) && Object.hasOwn(copy, name)) copy[name] = mutableCopy(inner);
+    if (isObject(inner)) copy[name] = mutableCopy(inner);
   }
   return copy;
 }
@@ -80,16 +80,14 @@ function hasContent(value: unknown, frozen: unknown): boolean {
     for (let at = 0; at < frozen.length; at++) if (!hasContent(value[at], frozen[at])) return false;
     return true;
   }
-  // `for…in` allocates nothing. An inherited property is the same on both sides.
-  let surplus = 0;
-  for (const _ in value) surplus++;
-  for (const name in frozen) {
-    surplus--;
-    const [own, kept] = [value[name], frozen[name]];
-    if (kept === undefined && !(name in value)) return false;
-    if (!Object.is(own, kept) && !hasContent(own, kept)) return false;
+  const [names, kept] = [Object.keys(value), Object.keys(frozen)];
+  if (names.length !== kept.length || !isPlainObject(value)) return false;
+  for (let at = 0; at < kept.length; at++) {
+    const name = kept[at]!;
+    const isOwn = names[at] === name || Object.hasOwn(value, name);
+    if (!isOwn || !hasContent(value[name], frozen[name])) return false;
   }
-  return surplus === 0 && isPlainObject(value);
+  return true;
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {
