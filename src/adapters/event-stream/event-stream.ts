@@ -53,6 +53,7 @@ export function eventStream(
   request: EventRequest,
   response: EventResponse,
 ): Promise<void>;
+/** Both forms share the status and the text. */
 export async function eventStream(
   events: AsyncIterable<unknown>,
   request: EventRequest,
