@@ -19,7 +19,9 @@ const loads = [
   { label: '300 streams', streams: 300, readers: 1 },
   { label: '1,000 readers of one stream', streams: 1, readers: 1_000 },
 ];
-const durationMs = Number(flags.ms ?? 6_000);
+const roundMs = Number(flags.ms ?? 6_000);
+/** With a dozen log entries a second, V8 takes long to compile the code that handles them. */
+const warmUpRounds = 4;
 const targets = { shareOfRedis: 0.5, p99Ms: 100 };
 
 function judged(text: string, value: number, max = Number.POSITIVE_INFINITY): string {
@@ -47,14 +49,18 @@ await withSystems<WorkerCommand, void>(
     console.log('|---|--:|--:|--:|--:|--:|--:|');
     let firstUs: number | undefined;
     for (const { label, ...load } of loads.filter(({ label }) => only.test(label))) {
-      const measure = async (system: (typeof systems)[number], profiled?: string) => {
+      const measure = async (
+        system: (typeof systems)[number],
+        durationMs: number,
+        profiled?: string,
+      ) => {
         const order = { ...load, durationMs, name: crypto.randomUUID() };
         await system.run(() => ({ ...order, do: 'connect' }));
         return measureRound(system, { ...order, do: 'stream' }, profiled);
       };
-      for (const system of systems) await measure(system);
+      for (const system of systems) await measure(system, warmUpRounds * roundMs);
       const [own, redis] = await inTurns(systems, (system, round) =>
-        measure(system, round === 0 ? label : undefined),
+        measure(system, roundMs, round === 0 ? label : undefined),
       );
       const [ownUs, redisUs] = [medianOf(own!, 'cpuUsEach'), medianOf(redis!, 'cpuUsEach')];
       const isFirst = label === loads[0]!.label;

@@ -18,9 +18,11 @@ import { handlerContext } from '../runtime/handler-context.ts';
 import { perStore } from '../runtime/per-store.ts';
 
 /** A log entry costs as much CPU time as dozens of chunks, so busy writers send one only this often. */
-const sendEveryMs = 60;
+const sendEveryMs = 75;
 /** Writers wait beyond this size. It also ends an append. */
 const bufferSizeMax = 256 * 1024;
+/** The memory that a buffered chunk takes besides its bytes, at least. */
+const entryBytes = 64;
 
 /** The attempt that holds the claim. */
 export interface BufferHost {
@@ -119,7 +121,8 @@ export class OutputBuffer {
   add(source: Source, bytes: Uint8Array | undefined): void {
     const entry = { source, bytes };
     // Only a writer that does not await its writes gets this far.
-    if (bytes !== undefined && this.#size + bytes.length > outputSizeMax)
+    const heldBytes = this.#size + this.#entries.length * entryBytes;
+    if (bytes !== undefined && heldBytes + bytes.length > outputSizeMax)
       source.failure ??= { error: outputTooLarge(this.#host.claim.id) };
     if (bytes !== undefined && source.failure !== undefined) return;
     this.#entries.push(entry);

@@ -50,7 +50,9 @@ export class OutputWriter implements Source {
   #state: 'open' | 'returned' | 'closed' = 'open';
   #isGivenUp = false;
   #name: string | undefined;
-  #waiting: Set<() => void> | undefined;
+  /** All writes that find the buffer full share one wait. */
+  #room: Promise<void> | undefined;
+  #endWait: (() => void) | undefined;
   /** The first half of a character, which `text` could not store by itself. */
   #half = '';
   /** Keeps chunks in order if their format is asynchronous. It never rejects. */
@@ -114,27 +116,27 @@ export class OutputWriter implements Source {
     output.add(this, bytes);
     if (isFirst) output.hurry();
     if (this.failure === undefined && !output.isFull) return resolved;
-    return handled(this.#waitForRoom(output));
+    this.#room ??= handled(this.#waitForRoom(output));
+    return this.#room;
   }
 
   async #waitForRoom(output: ClaimOutput): Promise<void> {
     const host = this.#host;
-    if (this.failure === undefined && !host.aborted) {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      this.#waiting ??= new Set();
-      this.#waiting.add(resolve);
-      void output.flush().then(resolve);
-      await promise;
-      this.#waiting.delete(resolve);
-    }
+    await new Promise<void>((resolve) => {
+      this.#endWait = resolve;
+      if (this.failure !== undefined || host.aborted) resolve();
+      else void output.flush().then(resolve);
+    });
+    this.#room = undefined;
+    // Its code may catch this, and must not succeed with half of its text.
+    if (host.aborted) this.failure ??= { error: host.abortReason };
+    if (this.#state === 'closed') this.failure ??= { error: this.#ended() };
     this.#throwIfFailed();
-    if (host.aborted) throw host.abortReason;
-    if (this.#state === 'closed') throw this.#ended();
   }
 
-  /** Ends the writes that wait for room, which may take as long as an outage. */
+  /** Ends the wait for room, which may take as long as an outage. */
   interrupt(): void {
-    for (const resolve of this.#waiting ?? []) resolve();
+    this.#endWait?.();
   }
 
   #late(): unknown {

@@ -1,10 +1,12 @@
 /** The rules of level 0.9, in a simulated cluster that begins on the code of release 0.8. */
+
 import { expect, onTestFinished, test } from 'vitest';
 import * as current from '../../../src/index.ts';
 import { defaultRetention } from '../../../src/primitives/queue/queue-state.ts';
 import { json, type Store } from '../../../src/store.ts';
 import { releasedCheckout } from '../../compat/released.ts';
 import { captureWarnings } from '../../member/warnings.ts';
+import { Page } from '../../store/support/output-rig.ts';
 import { numbers } from '../../store/support/rig.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from '../rigs/cluster-world.ts';
 import { releasedBuild } from '../rigs/released-build.ts';
@@ -36,6 +38,7 @@ class Shop {
   readonly charged = new Map<string, string>();
   mails = 0;
   readonly #catalogs = new Map<Store, Promise<{ commands: { count(): Promise<number> } }>>();
+  readonly #answers = new Map<string, string>();
   #rounds = 0;
 
   constructor(seed: number) {
@@ -67,6 +70,7 @@ class Shop {
     expect(this.effects.get('first order')).toBe(1);
     const catalog = await cluster.run(this.#catalogs.get(store)!);
     expect(await cluster.run(catalog.commands.count())).toBe(isNew ? 1 : 2);
+    await this.#checkOutput(`answer ${round}`, isNew);
     if (!isNew) return;
     expect(this.effects.get(`payout ${round}`)).toBe(1);
     await cluster.run(store.workflow('totals').push(null, { id: `total ${round}` }));
@@ -82,6 +86,25 @@ class Shop {
     });
   }
 
+  /** Below the level, a write fails its attempt and stores nothing that 0.8 could not open. */
+  async #checkOutput(id: string, isNew: boolean): Promise<void> {
+    const { cluster } = this;
+    const answers = this.store.queue('answers');
+    if (cluster.running.at(-1)!.options.build !== undefined) return;
+    await cluster.run(answers.push(null, { id, attempts: 2 }));
+    const page = await cluster.run(new Page().follow(answers, id));
+    if (!isNew) return expect(page.error).toMatchObject({ code: 'native-store-required' });
+    expect([page.values, page.log.at(-1)]).toEqual([['one 2', 'two 2'], 'end completed']);
+    this.#answers.set(id, page.events.at(-2)!.cursor);
+    // The cursors of earlier rounds have been through a restart or a recovery.
+    for (const [earlier, cursor] of this.#answers) {
+      const resumed = await cluster.run(
+        Object.assign(new Page(), { cursor }).follow(answers, earlier),
+      );
+      expect(resumed.log).toEqual(['end completed']);
+    }
+  }
+
   #note(effect: unknown): void {
     this.effects.set(String(effect), (this.effects.get(String(effect)) ?? 0) + 1);
   }
@@ -95,6 +118,10 @@ class Shop {
       const totals = await run.step('sum', () => new Map([['a', 1]]));
       await run.sleep('rest', 5_000);
       return [...totals.values()];
+    });
+    void store.queue('answers').work(async (_, { output, attempt }) => {
+      for (const word of ['one', 'two']) await output.write(`${word} ${attempt}`);
+      if (attempt === 1) throw new Error('the model is overloaded');
     });
     void store.queue('orders').work((order) => this.#note(order));
     void store.queue('payouts').work((payout) => {

@@ -227,6 +227,26 @@ it('waits only once the buffer is full, until the outage or the attempt ends', a
   expect(t.seen).toEqual(['timeout']);
 });
 
+it('bounds what a handler buffers that never awaits its writes', async () => {
+  const t = await outputRig({ output: bytes });
+  void t.queue.work(async (_, { output }) => {
+    t.cluster.setConnected(t.store, false);
+    const writes = numbers(32).map(() => output.write(new Uint8Array(2 ** 20)));
+    void output.write(new Uint8Array(1));
+    t.cluster.setConnected(t.store, true);
+    t.seen.push(await rejects(writes[31]!, 'output-too-large'));
+  });
+  await t.pass(500);
+  expect([t.seen.length, t.live.values]).toEqual([1, []]);
+});
+
+it('fails the attempt with a chunk that exceeds a request', async () => {
+  const t = await outputRig({ attempts: 1, output: bytes });
+  void t.queue.work((_, { output }) => void output.write(new Uint8Array(7 * 2 ** 20)));
+  await t.pass(0);
+  expect((await t.remote.get('a'))!.code).toBe('request-too-large');
+});
+
 it('sends a first chunk at once, and the later ones of all jobs together', async () => {
   const t = rig();
   Object.assign(t.store.core.client.backend, { hasManualClock: false });

@@ -46,6 +46,7 @@ it.each<[string, unknown, string[]]>([
   ['session', {}, []],
   ['invoke', { queue: 'q', child: { queue: 'c' } }, [...writeQueue('q'), ...writeQueue('c')]],
   ['step-result', ['q'], writeQueue('q')],
+  ['output-append', item, writeQueue('q')],
   ['await', item, [range('read', 'queue/q')]],
   ['unawait', item, [range('read', 'queue/q')]],
   ['publish', { topic: 't' }, [range('write', 'topic/t')]],

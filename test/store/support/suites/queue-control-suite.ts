@@ -2,12 +2,36 @@
  * Tests pushes that replace an item, hooks, awaited results and purges. A backend that lacks one of
  * these features must reject it with `native-store-required`.
  */
+
 import { expect, onTestFinished } from 'vitest';
 import type { ItemInfo } from '../../../../src/store.ts';
-import { rejects } from '../rig.ts';
+import { Page } from '../output-rig.ts';
+import { fail, rejects } from '../rig.ts';
 import type { Define } from './feature-fixture.ts';
 
 export function queueControls(test: Define): void {
+  test("streams a job's output, and voids the attempt that failed", { retryMs: 0 }, async (t) => {
+    await t.queue.push(1, { id: 'a' });
+    const page = new Page();
+    void page.follow(t.queue, 'a');
+    t.work(async (_, { output, attempt }) => {
+      for (const word of ['one', 'two']) await output.write(`${word} ${attempt}`);
+      if (attempt === 1) await t.gate.then(fail);
+    });
+    await t.until(() => page.log.length === 2);
+    t.openGate();
+    await t.until(() => page.isDone);
+    expect(page.log).toEqual([
+      'one 1',
+      'two 1',
+      'reset handler',
+      'one 2',
+      'two 2',
+      'end completed',
+    ]);
+    expect((await t.other.outputSoFar('a')).chunks).toEqual(page.chunks);
+  });
+
   test('replaces a delayed item, queues the replacement of a running one, and rejects a duplicate id', {}, async (t) => {
     const replace = { id: 'a', ifExists: 'replace' } as const;
     await t.queue.push(0, { id: 'a', runAt: Date.now() + 30 * 365 * 86_400_000 });
@@ -52,11 +76,12 @@ export function queueControls(test: Define): void {
 }
 
 export function queueControlErrors(test: Define): void {
-  test("rejects ifExists and purge() with native-store-required and the feature's name", {}, async ({
+  test("rejects ifExists, outputs and purge() with native-store-required and the feature's name", {}, async ({
     queue,
   }) => {
     const calls: [feature: string, call: () => Promise<unknown>][] = [
       ['ifExists', () => queue.push(1, { id: 'a', ifExists: 'replace' })],
+      ['output', () => queue.outputSoFar('a')],
       ['purge', () => queue.purge('failed')],
     ];
     for (const [feature, call] of calls)
