@@ -41,6 +41,8 @@ export class TagTimes {
       this.#slots.set(slot, laterOf(this.#slots.get(slot), laterOf(expired, stale)));
     },
   });
+  /** Every hit on a page looks up the same few tags. */
+  readonly #ids = new LRUCache<string, number>({ max: 1_000, memoMethod: idOf });
   /** Any call may be part of a path, although it lacks the path's tag. */
   readonly #recentPaths: Stamps[] = [];
   /** Loads that began until then are expired, whatever their tags. Infinity while the tags are unknown. */
@@ -99,7 +101,7 @@ export class TagTimes {
   judge(tags: readonly string[], beganMs: number): Verdict {
     let verdict: Verdict = { is: 'fresh' };
     for (const tag of tags) {
-      const id = idOf(tag);
+      const id = this.#ids.memo(tag);
       const times = this.#tags.peek(id);
       const expiredMs = latestOf(laterOf(times?.expired, this.#slots.get(slotOf(id))));
       if (Math.max(this.#floorMs, expiredMs) >= beganMs) return { is: 'expired' };
