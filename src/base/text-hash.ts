@@ -7,7 +7,7 @@ export function textHash(text: string): number {
   return mixed(hash);
 }
 
-/** 64 bits that are independent of {@link textHash}, in base 36. */
+/** 60 bits that are independent of {@link textHash}, in base 36. */
 export function wideTextHash(text: string): string {
   let high = text.length;
   let low = 0x9e3779b9;
@@ -15,7 +15,7 @@ export function wideTextHash(text: string): string {
     low = mixed(low ^ text.charCodeAt(at)) + high;
     high = Math.imul(high ^ (high >>> 15), 0x27d4eb2f) ^ low;
   }
-  return mixed(high).toString(36).padStart(7, '0') + mixed(low).toString(36);
+  return (mixed(high) >>> 2).toString(36).padStart(6, '0') + (mixed(low) >>> 2).toString(36);
 }
 
 function mixed(hash: number): number {

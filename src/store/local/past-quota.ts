@@ -20,7 +20,7 @@ export interface KeyWrite {
  * @throws QuorateError `no-space` once the margin is used up too
  */
 export async function writePastQuota(
-  { client, executor }: Core,
+  { client, executor }: Pick<Core, 'client' | 'executor'>,
   key: ByteString,
   args: KeyWrite,
   value: Uint8Array | Uint8Array[],

@@ -4,7 +4,7 @@
  */
 import { warnOnce } from '../../base/warnings.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
-import { endOfTurn, waitAtMost } from '../../ports/sleep.ts';
+import { endOfTurn, nextSlice, waitAtMost } from '../../ports/sleep.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import { ownText } from '../local/own-text.ts';
@@ -30,6 +30,12 @@ type Described = Pick<Entry, 'key' | 'tags' | 'expiresAtMs'>;
 /** A value to set. One that has expired deletes its key. */
 export interface Item extends Omit<Change, 'stamp'> {
   readonly value: Uint8Array | Promise<Uint8Array>;
+}
+
+/** Values that are kept as unproven entries, until `end` gets the outcome of their writes. */
+interface Held {
+  readonly changes: readonly Change[];
+  end(proofs: readonly (string | undefined)[]): Promise<void>;
 }
 
 /** With more reads than this waiting, a get would not end in time. */
@@ -114,7 +120,7 @@ export class CacheState {
    */
   async read<Value>(
     keys: readonly string[],
-    decode: (value: Uint8Array) => Promise<Value | undefined>,
+    decode: (value: Uint8Array) => Value | undefined | Promise<Value | undefined>,
     onStamp?: (stamp: number) => void,
   ): Promise<(Value | undefined)[]> {
     const { clock } = this.#core;
@@ -152,20 +158,29 @@ export class CacheState {
     return [...values];
   }
 
-  /** Keeps the values at once, so that a pending write holds no memory beyond `bytesMax`. */
+  /** Keeps the values without waiting for the store, so that a pending write holds no memory beyond `bytesMax`. */
   async write(items: readonly Item[], limits: Limits): Promise<void> {
     const encodings: Promise<number>[] = [];
-    const parts = partsOf(items, partSize).map((part) => this.#hold(part, encodings));
+    let previous: Promise<Held> | undefined;
+    const parts = partsOf(items, partSize).map((part) => {
+      const turn = previous?.then(() => nextSlice(this.#core.clock));
+      const held =
+        turn?.then(() => this.#hold(part, encodings, true)) ??
+        Promise.resolve(this.#hold(part, encodings, false));
+      previous = held;
+      return { held, weight: 1 + part[0]!.tags.length };
+    });
     const ended: Promise<void>[] = [];
     const end = (at: number, proofs: readonly (string | undefined)[]): void => {
-      ended[at] ??= parts[at]!.end(proofs);
+      ended[at] ??= parts[at]!.held.then((held) => held.end(proofs));
     };
-    const changes = parts.map((part) => part.changes);
-    const written = this.#writes.set(changes, limits, end).finally(() => {
+    try {
+      await this.#writes.set(parts, limits, end);
+    } finally {
       for (const at of parts.keys()) end(at, []);
-      return Promise.all(ended);
-    });
-    await Promise.all([written, Promise.all(encodings)]);
+      await Promise.all(ended);
+    }
+    await Promise.all(encodings);
   }
 
   async invalidate(keys: readonly string[], tags: readonly string[], limits: Limits) {
@@ -182,14 +197,15 @@ export class CacheState {
     await this.#counters.free(limits);
   }
 
-  /** Keeps values as unproven entries, until `end` gets the outcome of their writes. */
-  #hold(items: readonly Item[], encodings: Promise<number>[]) {
+  /** @param isLate whether the key's pending entry may be that of a later call */
+  #hold(items: readonly Item[], encodings: Promise<number>[], isLate: boolean): Held {
     const { entries } = this;
     const outcome = Promise.withResolvers<void>();
     const replaced: (number | undefined)[] = [];
     const changes = items.map((item): Change => {
       const { key, aliases, tags, expiresAtMs, value } = item;
-      const old = entries.latest(key)?.stamp;
+      const latest = entries.latest(key);
+      const old = isLate && typeof latest?.proof !== 'string' ? undefined : latest?.stamp;
       replaced.push(old);
       if (old !== undefined) entries.retire(old);
       const keep = (bytes: Uint8Array): number => this.#keep(item, bytes, outcome.promise);

@@ -16,14 +16,15 @@ const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
 const noBlobs: readonly Uint8Array[] = [];
 
 export class CallWindow {
-  readonly #executor: Executor;
+  /** For a rare call that has limits of its own. It too must stay out of the store's batches. */
+  readonly executor: Executor;
   #free: number;
   /** A queue of two stacks: `#older` is reversed. */
   #newer: (() => void)[] = [];
   #older: (() => void)[] = [];
 
   constructor(core: Core) {
-    this.#executor = new Executor(core, core.executor.cluster);
+    this.executor = new Executor(core, core.executor.cluster);
     const affordable = Math.ceil(core.pendingBytes.max / allowanceParts / callBytes);
     this.#free = Math.min(inFlightMax, affordable);
   }
@@ -39,7 +40,7 @@ export class CallWindow {
   ): Promise<Reply<Result>> {
     return new Promise((resolve, reject) => {
       const send = (): void =>
-        this.#executor.send(rule, args, noTimeout, blobs, {
+        this.executor.send(rule, args, noTimeout, blobs, {
           resolve: (reply) => resolve(this.#ended(reply)),
           reject: (error) => reject(this.#ended(error)),
         });

@@ -150,14 +150,15 @@ export class Counters {
       return { isFull: false };
     } catch (error) {
       if (!hasCode(error, 'no-space')) throw error;
-      await writePastQuota(this.#core, key, { changes: { puts: [key] } }, value, {});
+      const sender = { client: this.#core.client, executor: this.#windows.writes.executor };
+      await writePastQuota(sender, key, { changes: { puts: [key] } }, value, {});
       return { isFull: true };
     }
   }
 
   /** Deletes the counters, if the cluster can. Deleting those of tags invalidates every value again. */
   async free(limits: Limits): Promise<void> {
-    const { executor } = this.#core;
+    const { executor } = this.#windows.writes;
     const { head, counterPrefix } = this.#layout;
     for (let hasMore = this.arePerKey; hasMore;)
       hasMore = await executor.runFor('value', dropCacheKeys, counterPrefix, limits);

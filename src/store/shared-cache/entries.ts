@@ -75,12 +75,15 @@ export class Entries {
     if (this.peek(entry.stamp) === entry) this.#byKey.set(entry.key, entry);
   }
 
-  /** Makes an entry that is being replaced the first to be evicted. */
+  /** Makes an entry that is being replaced the least recently used. */
   retire(stamp: number): void {
     const node = this.#byStamp.get(stamp)!;
-    this.#byExpiry.delete(node);
-    node.expiresAtMs = Number.NEGATIVE_INFINITY;
-    this.#byExpiry.add(node);
+    this.#unlink(node);
+    node.older = undefined;
+    node.newer = this.#oldest;
+    if (this.#oldest === undefined) this.#newest = node;
+    else this.#oldest.older = node;
+    this.#oldest = node;
   }
 
   add(entry: Entry): void {

@@ -1,7 +1,7 @@
 /** A binary heap by expiry time. Each item knows its position, so that it can leave at any time. */
 
 export interface Expiring {
-  expiresAtMs: number;
+  readonly expiresAtMs: number;
   position: number;
 }
 

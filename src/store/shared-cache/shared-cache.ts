@@ -5,7 +5,14 @@ import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readNumber, readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { aborted } from '../backends/calls/deadline.ts';
-import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
+import {
+  decoded,
+  decodeKeyValue,
+  encodeValue,
+  type Format,
+  type FormatLike,
+  formatOf,
+} from '../keys/formats.ts';
 import type { Invalidation } from '../local/cache.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
@@ -116,8 +123,8 @@ export class SharedCache<Value, Given = Value> {
   async get(key: string): Promise<Value | undefined> {
     checkKey(key);
     const leased = this.#state.leased(key);
-    const value = await (leased ? this.#decode(leased) : this.#read(key));
-    return this.#counted(value);
+    const value = leased ? this.#decode(leased) : this.#read(key);
+    return this.#counted(value instanceof Promise ? await value : value);
   }
 
   /**
@@ -284,13 +291,21 @@ export class SharedCache<Value, Given = Value> {
     return this.#state.write(items, options);
   }
 
+  /** It never fails, and a built-in format costs no promise. */
+  readonly #decode = (bytes: Uint8Array): Value | undefined | Promise<Value | undefined> => {
+    try {
+      const value = decodeKeyValue(this.#format, '', bytes, 0);
+      return value instanceof Promise ? value.catch(this.#mismatch) : value;
+    } catch {
+      return this.#mismatch();
+    }
+  };
+
   /** The error is not logged, because it may quote the value. */
-  readonly #decode = (value: Uint8Array): Promise<Value | undefined> =>
-    decoded(this.#format, '', value).catch(() => {
-      const text = `a value of the shared cache ${JSON.stringify(this.name)} does not match its format, and counts as a miss`;
-      warnOnce(text, this.#core.logger);
-      return undefined;
-    });
+  readonly #mismatch = (): undefined => {
+    const text = `a value of the shared cache ${JSON.stringify(this.name)} does not match its format, and counts as a miss`;
+    warnOnce(text, this.#core.logger);
+  };
 }
 
 function checkKey(key: unknown): void {

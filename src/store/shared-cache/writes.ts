@@ -33,6 +33,11 @@ export interface Change {
   readonly stamp: number | Promise<number | undefined>;
 }
 
+interface Part {
+  readonly held: Promise<{ readonly changes: readonly Change[] }>;
+  readonly weight: number;
+}
+
 /** Gets the proofs of a part's values; undefined for one that was not stored. */
 type OnEnd = (part: number, proofs: readonly (string | undefined)[]) => void;
 
@@ -68,11 +73,13 @@ export class Writes {
   }
 
   /** The parts take their places among the writes at once, and `limits` applies to each. */
-  async set(parts: readonly (readonly Change[])[], limits: Limits, onEnd: OnEnd): Promise<void> {
+  async set(parts: readonly Part[], limits: Limits, onEnd: OnEnd): Promise<void> {
     const sent: Promise<unknown>[] = [];
-    const writes = parts.map((changes, at): Write => {
+    const writes = parts.map(({ held, weight }, at): Write => {
+      let changes: readonly Change[];
       let stamps: (number | undefined)[];
       const prepare = async (): Promise<void> => {
+        ({ changes } = await held);
         stamps = await Promise.all(changes.map(({ stamp }) => stamp));
         await sent[at - partsInFlight];
         await this.#order.invalidations;
@@ -82,7 +89,7 @@ export class Writes {
         sent[at] = outcome.catch(ignore);
         return outcome;
       };
-      return { weight: 1 + changes[0]!.tags.length, prepare, send };
+      return { weight, prepare, send };
     });
     await this.#enqueue(writes, limits);
   }

@@ -121,7 +121,9 @@ it('shares counters below the level, and frees them once it is active', async ()
 it('a batch keeps its place among the writes, and its last entry for a key wins', async () => {
   const { here, there } = caches();
   const entries = [...entriesOf(named(1_000)), { key: 'k0', value: 'last', tags: ['own'] }];
-  await Promise.all([here.setMany(entries, { tags: ['x'] }), here.delete('k999')]);
+  const batch = here.setMany(entries, { tags: ['x'] });
+  await Promise.all([batch, here.delete('k999'), here.set('k997', 'later')]);
+  expect(await there.get('k997')).toBe('later');
   expect(await there.getMany(['k0', 'k998', 'k999'])).toEqual(['last', 'k998', undefined]);
   await here.invalidate({ tags: [...named(600), 'x'] });
   expect(await there.getMany(['k0', 'k998'])).toEqual(['last', undefined]);
@@ -152,7 +154,7 @@ it('the limits of a batch apply to each part, and an outage ends it early', asyn
 });
 
 it('the wide hash is a format, and tells similar keys apart', () => {
-  expect(wideTextHash('user:1')).toMatchInlineSnapshot(`"1gkay371emg7wq"`);
+  expect(wideTextHash('user:1')).toMatchInlineSnapshot(`"d52qiscnm1z6"`);
   expect(new Set(named(50_000).map(wideTextHash)).size).toBe(50_000);
 });
 

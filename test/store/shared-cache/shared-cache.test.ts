@@ -288,6 +288,29 @@ describe('failures', () => {
     await within(20, queue.push(2));
   });
 
+  it.each(['cache-free', 'write'])(
+    'a clear() whose %s gets no reply holds up no other call',
+    async (name) => {
+      const { here, store, cluster, inject, pass, within } = caches();
+      await here.invalidate({ tags: ['x'] });
+      cluster.setFull(true);
+      inject(name, () => new Promise(() => {}));
+      here.clear().catch(() => {});
+      await pass(20);
+      await within(20, store.delete('key'));
+    },
+  );
+
+  it('a writer that is only busy is still asked', async () => {
+    const { here, there, store } = caches();
+    await here.setMany([...'abc'].map((key) => ({ key, value: key })));
+    const { mailbox } = openCache(store.core, 'c', {}).peers;
+    const send = mailbox.send.bind(mailbox);
+    mailbox.send = async (...args) => ('key' in args[1] && args[1].key === 'a') || send(...args);
+    expect(await there.getMany(['a', 'b'])).toEqual([undefined, 'b']);
+    expect(await there.get('c')).toBe('c');
+  });
+
   it('a closing process repeats the values that its heir did not get', async () => {
     const { here, there, store, within } = caches();
     await Promise.all([there.get('a'), ...[...'abc'].map((key) => here.set(key, key))]);
