@@ -3,7 +3,11 @@ import { Keyv as Keyv6 } from 'keyv';
 import { Keyv as Keyv5 } from 'keyv-5';
 import { expect, it } from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
+import { setCounter } from '../../../src/primitives/counter.ts';
+import { Layout } from '../../../src/store/shared-cache/layout.ts';
+import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
 import { rejects, rig } from '../support/rig.ts';
+import { belowLevel } from './caches.ts';
 
 interface Keyv {
   get(key: string): Promise<unknown>;
@@ -12,8 +16,7 @@ interface Keyv {
   clear(): Promise<void>;
 }
 
-function keyvs() {
-  const t = rig();
+function keyvs(t = rig()) {
   const storage = () => new KeyvStorage(t.store, { cache: t.store.sharedCache('c') });
   const open = (version: typeof Keyv5 | typeof Keyv6) => (options: object) =>
     Reflect.construct(version, [{ store: storage(), throwOnErrors: true, ...options }]) as Keyv;
@@ -57,6 +60,21 @@ it('namespaces with similar names keep their own values', async () => {
   expect(await Promise.all(uses.map(([keyv, key]) => keyv.get(key)))).toEqual([0, 1, 2, 3, 4, 5]);
   expect(await five({ namespace: 'a:b' }).get('f')).toBeUndefined();
 });
+
+it.each([rig, belowLevel])(
+  'a write of 0.8 removes a key that has no namespace (%#)',
+  async (open) => {
+    const { six, store } = keyvs(open());
+    const keyv = six({});
+    for (const value of [1, 2]) await keyv.set('user:1', value);
+    expect(await keyv.get('user:1')).toBe(2);
+    // Processes of 0.8 accept a value only under that name.
+    const isOldName = openCache(store.core, 'c', {}).entries.latest('keyv/user:1') !== undefined;
+    expect(isOldName).toBe(open === belowLevel);
+    await store.core.executor.run(setCounter, [new Layout('c').ofKey('keyv/user:1', 2 ** 18), 0]);
+    expect(await keyv.get('user:1')).toBeUndefined();
+  },
+);
 
 it('Keyv 6 rejects an adapter that has another namespace', async () => {
   const { six, storage } = keyvs();
