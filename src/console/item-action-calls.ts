@@ -1,4 +1,5 @@
 /** Console calls that push and change a queue's items. */
+import { QuorateError } from '../base/errors.ts';
 
 import { type ItemAction, statesOf } from '../operator/item-actions.ts';
 import {
@@ -42,7 +43,11 @@ export const itemActionCalls: DataCalls = {
       if (question === undefined) throw error;
       return { changed: 0, question };
     }
-    throw new Conflict(`item "${fields.text('id')}"`);
+    const subject = `item "${fields.text('id')}"`;
+    if (fields.text('action') !== 'run-now') throw new Conflict(subject);
+    await checkItem(fields, core);
+    const text = `${subject} cannot be run now: it waits between its steps, or for newer code`;
+    throw new QuorateError('invalid-input', text);
   }),
 
   /** Changes the listed `items`, or else those of a state. */
@@ -75,12 +80,9 @@ export const itemActionCalls: DataCalls = {
   }),
 
   'send-event': withStore('write', async (fields, core) => {
-    const id = fields.text('id');
-    const { queue } = placeOf(fields, core);
-    const { value: item } = await core.executor.run(getItem, { queue, id: wireName(id) });
-    checkSeen(fields, item ? stampOfItem(item) : undefined, `item "${id}"`);
+    await checkItem(fields, core);
     const event = { name: fields.text('name').trim(), json: fields.text('value') };
-    return sendToItem(queueOf(fields, core), id, event);
+    return sendToItem(queueOf(fields, core), fields.text('id'), event);
   }),
 };
 
@@ -90,6 +92,14 @@ export function placeOf(fields: Fields, core: Core): Place {
 
 export function queueOf(fields: Fields, core: Core, options: QueueOptions = {}): Queue<Uint8Array> {
   return new Queue(core, fields.text('queue'), bytes, options);
+}
+
+/** @throws Conflict */
+async function checkItem(fields: Fields, core: Core): Promise<void> {
+  const id = fields.text('id');
+  const { queue } = placeOf(fields, core);
+  const { value: item } = await core.executor.run(getItem, { queue, id: wireName(id) });
+  checkSeen(fields, item ? stampOfItem(item) : undefined, `item "${id}"`);
 }
 
 function targetOf(fields: Fields) {

@@ -4,6 +4,7 @@
  */
 import type { Place } from '../operator/item-changes.ts';
 import { matcherOf } from '../operator/item-filter.ts';
+import { sleep } from '../ports/sleep.ts';
 import { listItems, type Page } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { entryOf, type RecordItem } from '../primitives/queue/queue-state.ts';
@@ -13,7 +14,8 @@ import type { Fields } from './fields.ts';
 import { pageItems, type SearchSlice } from './queue-protocol.ts';
 
 const sliceMs = 200;
-const itemsPerRead = 100;
+/** Short reads with a rest after each keep the delay of other calls small. */
+const [itemsPerRead, restMs] = [100, 1];
 
 export async function searchItems({ core, queue }: Place, fields: Fields): Promise<SearchSlice> {
   const { clock, executor } = core;
@@ -41,6 +43,7 @@ export async function searchItems({ core, queue }: Place, fields: Fields): Promi
       if (ids.push(id) >= limit) return { ids, scanned, next: entryOf(item as RecordItem) };
     }
     cursor = value.cursor;
+    if (cursor !== undefined) await sleep(clock, restMs);
   } while (cursor !== undefined && clock.monotonicMs() < endMs);
   return { ids, scanned, next: cursor };
 }

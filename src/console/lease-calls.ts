@@ -1,8 +1,9 @@
 /** Console calls that list and revoke leases. */
+import { crc32c } from '../base/crc32c.ts';
 import type { StoreCallContext, StoreCalls } from './call.ts';
 import { firstOf, pageOf } from './paging.ts';
 import type { LeaseState } from './protocol.ts';
-import { checkSeen, stampOf } from './stamps.ts';
+import { checkSeen } from './stamps.ts';
 
 export const leaseCalls: StoreCalls = {
   leases: {
@@ -32,12 +33,12 @@ async function leaseOf(
     options,
   );
   if (ttlSeconds < 0) return undefined;
-  const names = keys.map((key) => key.toBase64());
+  const { items, total } = firstOf(keys);
   return {
     id: String(id),
     secondsLeft: ttlSeconds,
     secondsGranted: grantedTtlSeconds,
-    keys: firstOf(names),
-    stamp: stampOf(names),
+    keys: { items: items.map((key) => key.toBase64()), total },
+    stamp: `${total}-${keys.reduce((sum, key) => crc32c(key, 0, key.length, sum), 0)}`,
   };
 }

@@ -1,4 +1,5 @@
 /** Cuts lists into pages, and never without their total. */
+import { partitionPoint } from '../base/partition-point.ts';
 import type { Fields } from './fields.ts';
 import { type Listed, type Paged, rowsMax } from './protocol.ts';
 
@@ -8,14 +9,29 @@ export async function pageOf<Item>(
   fields: Fields,
   rowOf: (name: string) => Promise<Item | undefined>,
 ): Promise<Paged<Item>> {
-  const all = [...names];
   const cursor = fields.optionalText('cursor');
-  const rest = all.filter((name) => cursor === undefined || name > cursor).sort();
+  // Sorting all names would block the event loop, so only the first ones are kept.
+  const rest: string[] = [];
+  let total = 0;
+  for (const name of names) {
+    total++;
+    if (
+      (cursor !== undefined && name <= cursor) ||
+      (rest.length > rowsMax && name > rest[rowsMax]!)
+    )
+      continue;
+    rest.splice(
+      partitionPoint(0, rest.length, (at) => rest[at]! < name),
+      0,
+      name,
+    );
+    rest.length = Math.min(rest.length, rowsMax + 1);
+  }
   const rows = await Promise.all(rest.slice(0, rowsMax).map(rowOf));
   return {
     items: rows.filter((row) => row !== undefined),
     next: rest.length > rowsMax ? rest[rowsMax - 1] : undefined,
-    total: all.length,
+    total,
   };
 }
 

@@ -1,7 +1,8 @@
-/** The console's calls that search and change queue items. */
+/** The console's calls that search, page and change a store's items. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ItemPage, SearchSlice } from '../../src/console/queue-protocol.ts';
 import { readsAtOnceMax } from '../../src/console/server.ts';
+import { machine } from '../../src/index.ts';
 import { cancelItem } from '../../src/primitives/queue/manage.ts';
 import { memoryStore } from '../../src/store.ts';
 import { until } from '../processes/waiting.ts';
@@ -114,6 +115,34 @@ test('a search finds part of an id, name, payload or error, within a time, and c
   const [before, after] = [Date.now() - 600_000, Date.now() + 600_000];
   expect(await search({ sinceMs: before, untilMs: after })).toHaveLength(251);
   expect([await search({ sinceMs: after }), await search({ untilMs: before })]).toEqual([[], []]);
+});
+
+test('Run now leaves the backoff of a step alone, and says why', async () => {
+  const { store, ask, page } = await open();
+  const flow = store.workflow('q');
+  const failing = () => Promise.reject(new Error('bad'));
+  void flow.work((_, run) => run.step('s', failing, { attempts: 2, retryMs: 3_600_000 }));
+  await flow.push(0, { id: 'a' });
+  await until('the backoff', async () => (await flow.counts()).delayed === 1);
+  const seen = (await page('delayed')).items[0]!.stamp;
+  const { message } = await ask('change-item', { id: 'a', action: 'run-now', seen });
+  expect(message).toContain('waits between its steps');
+});
+
+test('jobs and machines have pages', async () => {
+  const { store, ask } = await open();
+  const names = Array.from({ length: 51 }, (_, at) => `n${100 + at}`);
+  for (const name of names) store.schedule(name, '0 0 1 1 *', () => {});
+  const counter = machine({
+    state: { count: 0 },
+    commands: { add: (state) => void state.count++ },
+  });
+  for (const name of names.slice(30)) await (await store.machine(name, counter)).commands.add();
+  await until('the jobs', async () => (await store.jobs()).length === 51);
+  for (const listing of ['jobs', 'store-machines']) {
+    const { next: cursor } = await ask(listing);
+    expect(await ask(listing, { cursor })).toMatchObject({ items: [{ name: 'n150' }] });
+  }
 });
 
 test('pausing a misspelt queue creates none, and a repeated push adds no second item', async () => {

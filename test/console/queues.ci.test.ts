@@ -46,6 +46,8 @@ test.each(kinds)(
     await items.first().click();
     await page.getByRole('list', { name: 'Steps' }).getByText('reserve').waitFor();
     await page.getByText('queue-fixtures.ts').waitFor();
+    const headings = await page.getByRole('heading', { level: 3 }).allInnerTexts();
+    expect(headings.slice(0, 2)).toEqual(['Last error', 'Steps']);
     await page.getByText(`"markup": "${markup}"`).waitFor();
     expect(await page.locator('img').count()).toBe(0);
 
@@ -128,10 +130,11 @@ test('the console shows what a run waits for, sends it an event, links its child
 
   await page.goto(page.url().replace('read-only/', ''));
   await page.getByRole('button', { name: 'Send event' }).click();
-  await page.getByLabel('Event name').fill('aproval');
+  await page.getByLabel('Event name').fill('aproval ');
   await confirm(page, 'Send');
   await page.getByText('The item is not waiting for “aproval”').waitFor();
   await page.getByRole('definition').getByText('aproval').waitFor();
+  expect((await orders.get('o'))?.events).toMatchObject([{ name: 'aproval' }]);
   await page.getByRole('button', { name: 'Send event' }).click();
   expect(await page.getByLabel('Event name').inputValue()).toBe('approval');
   await page.getByLabel('Value').fill('ada');

@@ -386,7 +386,7 @@ describe("a connected store's console", () => {
   });
 });
 
-test('a login follows its permissions, survives the loss of the quorum, and ends in every tab', async () => {
+test('a login follows its permissions, keeps drafts, survives the loss of the quorum, and ends in every tab', async () => {
   await failedQueue(store, 'granted', 1);
   await store.close();
   const api = `${cluster.processes.urls[0]}/ui/`;
@@ -402,9 +402,12 @@ test('a login follows its permissions, survives the loss of the quorum, and ends
     call(api, 'grant-permission', { name: 'ada', type, key: base64(key), end: base64(end) }, root);
   await grant('read', 'team/b', 'team/n');
   const page = await pages.open(cluster.page('keys'));
-  await page.getByLabel('User').fill('ada');
-  await page.getByLabel('Password').fill('ada');
-  await button(page, 'Log in').click();
+  const logIn = async () => {
+    await page.getByLabel('User').fill('ada');
+    await page.getByLabel('Password').fill('ada');
+    await button(page, 'Log in').click();
+  };
+  await logIn();
   for (const name of ['team/b … team/n', 'team/', 'm'])
     await page
       .getByRole('treeitem', { name, exact: name !== 'team/' })
@@ -413,7 +416,13 @@ test('a login follows its permissions, survives the loss of the quorum, and ends
   await page.getByText('secret').waitFor();
   expect(await button(page, 'Edit').count()).toBe(0);
   await grant('write', 'team/m', '');
-  await button(page, 'Edit').waitFor();
+  await button(page, 'Edit').click();
+  const draft = page.getByRole('textbox', { name: 'Value' });
+  await draft.fill('a draft');
+  await call(api, 'change-password', { name: 'ada', password: 'ada' }, root);
+  await logIn();
+  expect(await draft.inputValue()).toBe('a draft');
+  await button(page, 'Cancel').click();
   await grant('read', '\0', '\0');
   await page.getByRole('treeitem', { name: 'started' }).waitFor();
   await page.goto(cluster.page('queues?queue=granted&id=id/0'));

@@ -73,6 +73,9 @@ export function Dialog(props: DialogProps) {
     // Closing gives the focus back to the button that opened it.
     return () => element.close();
   }, [hasAccess]);
+  useLayoutEffect(() => {
+    if (done) hasDialogDraft.value = false;
+  }, [Boolean(done)]);
   const onEscape = (): void => {
     if (current.value === own && hasAccess && !closeUnlessTyped()) dialog.current!.showModal();
   };
