@@ -11,6 +11,8 @@ export interface DataContext {
   readonly kv: Pick<Kv, 'range' | 'txn' | 'keyHistory'>;
   /** Identifies the user, whose permissions the store enforces. */
   readonly options: CallOptions;
+  /** The console's own. That of an in-memory store moves only when it is advanced. */
+  readonly clock: Clock;
   /** Provides a store client with the user's permissions. */
   withCore(run: (core: Core) => Promise<unknown>): Promise<unknown>;
 }
@@ -19,7 +21,6 @@ export interface DataContext {
 export interface StoreCallContext extends DataContext {
   readonly kv: Kv;
   readonly member: Member;
-  readonly clock: Clock;
 }
 
 /** One endpoint of the console's API. */

@@ -4,6 +4,7 @@
  * runs store operations as etcd transactions, before `quorate finalize`.
  */
 import { AssertionError } from '../base/assert.ts';
+import type { Clock } from '../ports/clock.ts';
 import {
   decodeMessage,
   encodeMessage,
@@ -22,9 +23,12 @@ const coreOptions = { instance: 'console', timeoutMs: 10_000, sessionTtlMs: 10_0
 /** Defines a call that gets a store client for as long as its request lasts. */
 export function withStore(
   needs: StoreCall['needs'],
-  run: (fields: Fields, core: Core) => Promise<unknown>,
+  run: (fields: Fields, core: Core, clock: Clock) => Promise<unknown>,
 ): StoreCall<DataContext> {
-  return { needs, run: (fields, context) => context.withCore((core) => run(fields, core)) };
+  return {
+    needs,
+    run: (fields, context) => context.withCore((core) => run(fields, core, context.clock)),
+  };
 }
 
 type Caller = Omit<StoreCallContext, 'withCore'>;

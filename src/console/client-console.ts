@@ -8,6 +8,7 @@ import { QuorateError } from '../base/errors.ts';
 import { version } from '../base/version.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue } from '../mvcc/request.ts';
+import type { Clock } from '../ports/clock.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { DataContext } from './call.ts';
 import { jobCalls } from './job-calls.ts';
@@ -26,12 +27,14 @@ const rolesTimeoutMs = 2_000;
 
 export class ClientConsole extends ConsoleServer {
   readonly #core: Core;
+  readonly #clock: Clock;
   readonly #roles: RolesPoller;
 
   constructor(core: Core, options: ServerOptions) {
     super(options);
     this.#core = core;
     const { clock } = options;
+    this.#clock = clock;
     const { backend, closed: signal } = core.client;
     const fetchRoles = () => backend.clusterStatus({ signal, timeoutMs: rolesTimeoutMs });
     this.#roles = new RolesPoller(clock, fetchRoles, false);
@@ -58,7 +61,12 @@ export class ClientConsole extends ConsoleServer {
       const text = `the console of a store without a local member has no call "${name}"`;
       throw new QuorateError('unknown-command', text);
     }
-    const context: DataContext = { kv: keysOf(core), options: {}, withCore: (use) => use(core) };
+    const context: DataContext = {
+      kv: keysOf(core),
+      clock: this.#clock,
+      options: {},
+      withCore: (use) => use(core),
+    };
     return this.admit(call, needs, () => run(fields, context));
   }
 }

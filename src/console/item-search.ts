@@ -4,6 +4,7 @@
  */
 import type { Place } from '../operator/item-changes.ts';
 import { matcherOf } from '../operator/item-filter.ts';
+import type { Clock } from '../ports/clock.ts';
 import { sleep } from '../ports/sleep.ts';
 import { listItems, type Page } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
@@ -17,8 +18,11 @@ const sliceMs = 200;
 /** Short reads with a rest after each keep the delay of other calls small. */
 const [itemsPerRead, restMs] = [100, 1];
 
-export async function searchItems({ core, queue }: Place, fields: Fields): Promise<SearchSlice> {
-  const { clock, executor } = core;
+export async function searchItems(
+  { core, queue }: Place,
+  fields: Fields,
+  clock: Clock,
+): Promise<SearchSlice> {
   const state = fields.oneOf('state', itemStates);
   const limit = Math.min(pageItems, fields.integer('limit', pageItems));
   const matches = matcherOf({
@@ -32,8 +36,8 @@ export async function searchItems({ core, queue }: Place, fields: Fields): Promi
   let cursor = fields.optionalText('cursor');
   do {
     const args = { queue, state, cursor, limit: itemsPerRead, reverse: true };
-    const { value, blobs, nowMs }: Reply<Page> = await executor.run(listItems, args);
-    const offsetMs = clock.wallMs() - nowMs;
+    const { value, blobs, nowMs }: Reply<Page> = await core.executor.run(listItems, args);
+    const offsetMs = core.clock.wallMs() - nowMs;
     for (const item of value.items) {
       scanned++;
       const id = nameOfWire(item.id);

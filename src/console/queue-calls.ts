@@ -65,7 +65,9 @@ export const queueCalls: DataCalls = {
     return { items, next: reply.value.cursor, ...extent };
   }),
 
-  'search-items': withStore('read', (fields, core) => searchItems(placeOf(fields, core), fields)),
+  'search-items': withStore('read', (fields, core, clock) =>
+    searchItems(placeOf(fields, core), fields, clock),
+  ),
 
   /** The rows of the items that a search has found, as far as they still exist. */
   'found-items': withStore('read', async (fields, core) => {

@@ -146,7 +146,12 @@ describe('what is shown is current, or marked as old', () => {
     const overview = await pages.open(cluster.page('', 2));
     await keys.getByRole('treeitem', { name: 'b', exact: true }).waitFor();
     await overview.getByText('3 of 3 voters online').waitFor();
-    await call(`${cluster.processes.urls[0]}/ui/`, 'move-leader', { member: 'm1' });
+    await until('another member to lead', async () => {
+      const { code } = await call(`${cluster.processes.urls[0]}/ui/`, 'move-leader', {
+        member: 'm1',
+      });
+      return code === undefined;
+    });
     const resume = pause(2);
     await cluster.put('paused/a', 'after');
     await cluster.ask('kv/deleterange', { key: base64('paused/b') });
@@ -158,15 +163,16 @@ describe('what is shown is current, or marked as old', () => {
     await oldNotice(keys).waitFor({ state: 'detached' });
   });
 
-  test('silence is marked within five seconds of the clock, and a hidden tab sends nothing', async () => {
+  test('silence is marked within five seconds, and a hidden tab sends nothing', async () => {
     const page = await pages.open('about:blank');
     await page.clock.install();
     await page.goto(cluster.page());
     await page.getByText('3 of 3 voters online').waitFor();
-    await page.clock.pauseAt((await page.evaluate<number>('Date.now()')) + 500);
     let requests = 0;
-    await page.route('**/api/*', () => void requests++);
-    await page.clock.runFor(4_500);
+    await page.route('**/api/session', () => void requests++);
+    await until('a heartbeat without a response', () => requests > 0);
+    // It started at most 1.5 s after the last one that succeeded.
+    await page.clock.runFor(3_400);
     expect(await oldNotice(page).count()).toBe(1);
     await page.evaluate(`Object.defineProperty(document, 'hidden', { value: true });
       document.dispatchEvent(new Event('visibilitychange'))`);
@@ -193,6 +199,8 @@ describe('what is shown is current, or marked as old', () => {
     const buy = "fetch('/buy', { signal: AbortSignal.timeout(15000) }).then((each) => each.text())";
     expect(await tabs[0]!.evaluate(buy)).toBe('bought');
     resume();
+    // It waits for the election that the pause may have caused.
+    await store.put('tabs', 'third');
   });
 });
 

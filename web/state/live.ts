@@ -50,7 +50,7 @@ export function mainGroup(report: MemberReport | undefined): GroupState | undefi
 }
 
 const tickMs = 200;
-const heartbeatTimeoutMs = 4_000;
+const heartbeatLimits = { timeoutMs: 4_000, periodMsMax: 1_500 };
 const queriesAtOnceMax = 2;
 
 /** The reads of the mounted components. */
@@ -63,7 +63,7 @@ const heartbeat = new Poll(
       ? { found }
       : { found, latest: await call<Update>('live', {}, signal) };
   },
-  heartbeatTimeoutMs,
+  heartbeatLimits,
   () => batch(afterHeartbeat),
 );
 

@@ -12,6 +12,12 @@ const retryMsMax = 2_000;
 /** @param previous the latest result, for a read that continues from it */
 export type Load<Value> = (signal: AbortSignal, previous: Value | undefined) => Promise<Value>;
 
+export interface PollLimits {
+  readonly timeoutMs: number;
+  /** A costly read is repeated less often, to take a third of the time, but at least this often. */
+  readonly periodMsMax: number;
+}
+
 export class Poll<Value = unknown> {
   load: Load<Value>;
   /** It outlasts a temporary failure, and no other. */
@@ -23,12 +29,12 @@ export class Poll<Value = unknown> {
   dueMs = 0;
   #oldFromMs = 0;
   #running: AbortController | undefined;
-  readonly #timeoutMs: number;
+  readonly #limits: PollLimits;
   readonly #onEnd: () => void;
 
-  constructor(load: Load<Value>, timeoutMs: number, onEnd: () => void) {
+  constructor(load: Load<Value>, limits: PollLimits, onEnd: () => void) {
     this.load = load;
-    this.#timeoutMs = timeoutMs;
+    this.#limits = limits;
     this.#onEnd = onEnd;
   }
 
@@ -54,15 +60,15 @@ export class Poll<Value = unknown> {
   async run(): Promise<void> {
     const running = new AbortController();
     this.#running = running;
-    const signal = AbortSignal.any([running.signal, AbortSignal.timeout(this.#timeoutMs)]);
+    const signal = AbortSignal.any([running.signal, AbortSignal.timeout(this.#limits.timeoutMs)]);
     const startMs = Date.now();
     try {
       const value = await this.load(signal, this.value);
       if (running.signal.aborted) return;
       [this.value, this.problem, this.loadedMs] = [value, undefined, Date.now()];
-      // A costly read takes at most a third of the time.
-      this.dueMs = startMs + Math.max(updateEveryMs, 3 * (this.loadedMs - startMs));
-      this.#oldFromMs = this.dueMs + lateMsMax;
+      const periodMs = Math.max(updateEveryMs, 3 * (this.loadedMs - startMs));
+      this.dueMs = startMs + Math.min(periodMs, this.#limits.periodMsMax);
+      this.#oldFromMs = Math.max(this.dueMs, this.loadedMs) + lateMsMax;
     } catch (error) {
       if (running.signal.aborted) return;
       if (!(error instanceof CallError)) reportError(error);

@@ -10,13 +10,13 @@ export interface QueryState<Value> {
   readonly problem: CallError | undefined;
 }
 
-const timeoutMs = 30_000;
+const limits = { timeoutMs: 30_000, periodMsMax: 15_000 };
 
 /** @param key identifies what is loaded, so that a late response cannot show up under another one */
 export function useLive<Value>(key: unknown, load: Load<Value>) {
   const [, rerender] = useState({});
   const poll = useMemo(() => {
-    return new Poll(load, timeoutMs, () => {
+    return new Poll(load, limits, () => {
       rerender({});
       reloadDue();
     });
