@@ -416,11 +416,8 @@ test('a login follows its permissions, keeps drafts, survives the loss of the qu
     await button(page, 'Log in').click();
   };
   await logIn();
-  for (const name of ['team/b … team/n', 'team/', 'm'])
-    await page
-      .getByRole('treeitem', { name, exact: name !== 'team/' })
-      .last()
-      .click();
+  for (const name of ['team/b … team/n', /^team\/ ?1$/, /^m$/])
+    await page.getByRole('treeitem', { name }).click();
   await page.getByText('secret').waitFor();
   expect(await button(page, 'Edit').count()).toBe(0);
   await grant('write', 'team/m', '');
