@@ -20,9 +20,13 @@ const timeoutMs = 600_000;
 
 /**
  * reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop. Next.js takes far
- * longer to install and build than the other frameworks. nestjs.ci.test.ts runs Nest.
+ * longer to install and build than the other frameworks. nestjs.ci.test.ts runs Nest, and
+ * chat.ci.test.ts the chat.
  */
-const leftOut = sized({ short: ['pm2', 'shop', 'next', 'nest'], full: ['pm2', 'shop', 'nest'] });
+const leftOut = sized({
+  short: ['pm2', 'shop', 'next', 'nest', 'chat'],
+  full: ['pm2', 'shop', 'nest', 'chat'],
+});
 
 /** Install the dependencies once for all examples. */
 beforeAll(() => {

@@ -1,0 +1,124 @@
+/** examples/chat in a browser, on three replicas. Each page is a new user. */
+import type { Page } from 'playwright-core';
+import { afterAll, beforeAll, beforeEach, expect, onTestFailed, test } from 'vitest';
+import { browserPages } from '../console/browser.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
+import { ChatApp } from './chat-app.ts';
+import { runMsMax } from './new-project.ts';
+
+const pages = browserPages();
+const app = new ChatApp();
+beforeAll(() => app.open(), runMsMax);
+afterAll(() => app.close());
+beforeEach(() => {
+  app.order('pause');
+  onTestFailed(() => console.log(app.replicas.map(({ log }) => log).join('\n---\n')));
+});
+
+const upTo = (length: number) => Array.from({ length }, (_, at) => at + 1).join(' ');
+const click = (page: Page, name: string) => page.getByRole('button', { name }).click();
+
+async function shows(page: Page, texts: Record<string, string>): Promise<void> {
+  for (const [id, text] of Object.entries(texts))
+    await expect.poll(() => page.textContent(`#${id}`), { timeout: patienceMs }).toBe(text);
+}
+
+async function ask(prompt: string): Promise<Page> {
+  const page = await pages.open(app.url);
+  await page.getByLabel('Prompt').fill(prompt);
+  await click(page, 'Ask');
+  return page;
+}
+
+/** The model pauses after ten words, with 200 credits on hold. */
+async function halfAnswered(): Promise<Page> {
+  const calls = app.count('reached 11');
+  const page = await ask('Count to 20');
+  await shows(page, { answer: `${upTo(10)} `, credits: '800' });
+  await until('the model to pause', () => app.count('reached 11') > calls);
+  return page;
+}
+
+async function finish(page: Page): Promise<void> {
+  app.order('go');
+  await shows(page, { status: 'completed', answer: upTo(20), credits: '980' });
+}
+
+const another = () => app.running.find((each) => each !== app.producer)!;
+
+test('an answer resumes after a reload and a retry, and is paid once', async () => {
+  const page = await halfAnswered();
+  app.target = another();
+  await page.reload();
+  await shows(page, { answer: `${upTo(10)} ` });
+  const url = `${app.url}answers/${new URL(page.url()).hash.slice(1)}`;
+  const repeat = async () => (await page.request.put(url, { data: 'Count to 20' })).status();
+  expect(await repeat()).toBe(202);
+  app.order('fail');
+  await until('the attempt to fail', () => app.count('overloaded') > 0);
+  await finish(page);
+  expect(await repeat()).toBe(202);
+  await page.reload();
+  await shows(page, { status: 'completed', answer: upTo(20), credits: '980' });
+  expect((await fetch(url)).status, "another user's request").toBe(404);
+});
+
+test('Stop works on another replica, and costs the words so far', async () => {
+  const page = await halfAnswered();
+  const aborts = app.count('model aborted');
+  app.target = another();
+  await click(page, 'Stop');
+  await shows(page, { status: 'cancelled', answer: `${upTo(10)} `, credits: '990' });
+  await until('the model to stop', () => app.count('model aborted') > aborts);
+});
+
+test('parallel questions cannot overdraw the credits, and wrong ones cost nothing', async () => {
+  const page = await pages.open(app.url);
+  const put = async (key: unknown, data = 'Count to 20') =>
+    (await page.request.put(`${app.url}answers/${key}`, { data })).status();
+  expect([await put('empty', ' '), await put('long', 'x'.repeat(20_000))]).toEqual([400, 413]);
+  const statuses = await Promise.all([1, 2, 3, 4, 5, 6].map((key) => put(key)));
+  expect(statuses.sort()).toEqual([202, 202, 202, 202, 202, 402]);
+  app.order('go');
+  await shows(page, { credits: '900' });
+});
+
+test.each([
+  ['Deny', 'denied', 0],
+  ['Approve', 'sent', 1],
+])('a tool waits through a reload for %s', async (button, outcome, mails) => {
+  const page = await ask('Mail ada@example.org');
+  await page.getByText('"to":"ada@example.org"').waitFor();
+  await page.reload();
+  expect(app.count('mailing ada')).toBe(0);
+  await click(page, button);
+  const answer = `I need your approval. The email was ${outcome}.`;
+  await shows(page, { status: 'completed', answer, credits: '992' });
+  expect(app.count('mailing ada')).toBe(mails);
+});
+
+test('an answer is right after a rolling deploy', async () => {
+  const page = await halfAnswered();
+  const { producer } = app;
+  const calls = app.count('reached 11');
+  // The producer goes last, because each interruption waits for `drainMs`.
+  for (const old of [...app.running.filter((each) => each !== producer), producer]) {
+    app.target = await app.start();
+    expect(await old.end('SIGTERM')).toBe(0);
+    expect(old.log).not.toMatch(/event stream|ERR_/);
+  }
+  await until('a new replica to take over', () => app.count('reached 11') > calls);
+  await finish(page);
+}, 300_000);
+
+test('an answer is right after kill -9 of its producer, and a 502', async () => {
+  const page = await halfAnswered();
+  app.target = app.producer;
+  await page.reload();
+  await shows(page, { answer: `${upTo(10)} ` });
+  const { badGateways } = app;
+  await app.producer.end('SIGKILL');
+  await until('the page to get a 502', () => app.badGateways > badGateways + 3);
+  app.target = another();
+  await finish(page);
+});
