@@ -1,5 +1,8 @@
 /** Runs each recipe's `start()`, as the manual prints it, in a simulated cluster that loses its replica. */
+import { EventEmitter } from 'node:events';
 import { compileFunction } from 'node:vm';
+import { buildSchema, type GraphQLSchema, graphql, parse, subscribe } from 'graphql';
+import { PubSub } from 'graphql-subscriptions';
 import { describe, expect, it } from 'vitest';
 import type { Store, Workflow } from '../../src/store.ts';
 import * as library from '../../src/store.ts';
@@ -24,7 +27,7 @@ async function load<Api>(code: string): Promise<(store: Store, ...args: unknown[
   const body = (await runnable(code.slice(0, code.indexOf('\nconst store ='))))
     .replace(/^import (.*) from .*/gm, 'const $1 = library;')
     .replace(/export ((?:async )?function start)/, 'return $1');
-  return compileFunction(body, ['library'])(library);
+  return compileFunction(body, ['library'])({ ...library, EventEmitter, buildSchema, PubSub });
 }
 
 async function deploy<Api>(recipe: string, ...args: unknown[]) {
@@ -306,4 +309,31 @@ it('runs stay on their path when each deploy of a changed workflow is a crash', 
     await app.world.run(app.api.send(id, 'packed', true));
     expect(await app.result('orders', id)).toBe(`${id}: ${id === 'b' ? 'checked' : 'unchecked'}`);
   }
+});
+
+it("a GraphQL subscriber gets its room's events from another replica, also after the leader's crash", async () => {
+  type Api = { schema: GraphQLSchema; rootValue: object };
+  const start = await load<Promise<Api>>(codeOf('graphql'));
+  const world = new ClusterWorld(1);
+  const leader = world.start(options);
+  await world.run(leader.opened);
+  let gaps = 0;
+  const open = async (onGap: () => void) => start(await world.start(options).opened, onGap);
+  const [reader, writer] = await world.run(Promise.all([open(() => gaps++), open(() => {})]));
+  await world.pass(10_000);
+  const document = parse('subscription { posted(room: 1) }');
+  const results = (await subscribe({ ...reader, document })) as AsyncGenerator<unknown>;
+  const post = (room: number, text: string) =>
+    world.run(graphql({ ...writer, source: `mutation { post(room: ${room}, text: "${text}") }` }));
+  async function expectDelivery(text: string): Promise<void> {
+    const next = results.next();
+    await post(2, 'another room');
+    await post(1, text);
+    expect((await world.run(next)).value).toEqual({ data: { posted: text } });
+  }
+  await expectDelivery('before');
+  expect(gaps).toBe(0);
+  world.kill(leader);
+  await world.until(() => gaps > 0);
+  await expectDelivery('after');
 });
