@@ -16,6 +16,7 @@ import { wireName } from '../store/backends/key-layout.ts';
 import { scheduledQueues } from '../store/stored-schedules/table.ts';
 import { bytes, type Queue, QuorateError, type RetryOptions, type Store } from '../store.ts';
 import { confirm } from './confirm.ts';
+import { followOutput } from './follow-output.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import {
   itemJson,
@@ -32,6 +33,7 @@ import { type Output, runSubcommand, type Subcommand, usageError } from './subco
 export const queueUsage = `quorate queue [list]                         list queues with their counts
 quorate queue items QUEUE [STATE]            list the items in a state, or in all
 quorate queue show QUEUE ID                  show an item's payload, stack trace and steps
+quorate queue output QUEUE ID                follow an item's output until the item ends
 quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all STATE
 quorate queue send QUEUE ID EVENT [JSON]     send an event to an item
 quorate queue purge QUEUE [STATE]            delete the items in a state, or all that are not running
@@ -128,6 +130,10 @@ export function queueCommand(args: readonly string[]): Promise<number> {
             }),
         },
         show: { operands: ['QUEUE', 'ID'], run: (name, id) => showItem(open(name), id) },
+        output: {
+          operands: ['QUEUE', 'ID'],
+          run: (name, id) => followOutput(store, name, id, flags.json),
+        },
         retry: change('retry'),
         cancel: change('cancel'),
         discard: change('discard'),

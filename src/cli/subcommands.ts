@@ -11,7 +11,8 @@ export interface Subcommand {
   readonly operands: readonly string[];
   /** The flags that only some subcommands take. */
   readonly flags?: readonly string[];
-  run(...operands: string[]): Promise<Output>;
+  /** Returns nothing if it has printed by itself. */
+  run(...operands: string[]): Promise<Output | undefined>;
 }
 
 interface Arguments {
@@ -39,8 +40,8 @@ export async function runSubcommand(
   if (operands.length !== chosen.operands.length) {
     throw usageError(`usage: quorate ${[command, name, ...chosen.operands].join(' ')} [flags]`);
   }
-  const { json, text } = await chosen.run(...operands);
-  console.log(flags.json ? JSON.stringify(json) : text);
+  const output = await chosen.run(...operands);
+  if (output !== undefined) console.log(flags.json ? JSON.stringify(output.json) : output.text);
   return 0;
 }
 

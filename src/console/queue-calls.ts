@@ -10,6 +10,7 @@ import { type DataCalls, ifDenied } from './call.ts';
 import { withStore } from './caller-store.ts';
 import { itemActionCalls, placeOf, queueOf } from './item-action-calls.ts';
 import { detailsOf, summaryOf } from './item-details.ts';
+import { itemOutput } from './item-output.ts';
 import { searchItems } from './item-search.ts';
 import { type Paged, rowsMax, shownBytesMax } from './protocol.ts';
 import { type ItemDetails, type ItemPage, pageItems, type QueueSummary } from './queue-protocol.ts';
@@ -18,6 +19,7 @@ import { scheduleCalls } from './schedule-calls.ts';
 export const queueCalls: DataCalls = {
   ...scheduleCalls,
   ...itemActionCalls,
+  'item-output': itemOutput,
 
   queues: withStore('read', async (fields, core): Promise<Paged<QueueSummary>> => {
     const cursor = fields.optionalText('cursor');

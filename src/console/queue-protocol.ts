@@ -140,3 +140,12 @@ export interface StepDetails {
   /** The message of its last failure, truncated. */
   readonly error: string | undefined;
 }
+
+/** What follows a cursor in an item's output. */
+export interface OutputChanges {
+  /** One without a text voids the text of its writer, or else of all. */
+  readonly changes: { readonly writer?: string | undefined; readonly text?: string }[];
+  readonly cursor?: string;
+  readonly hasMore?: boolean;
+  readonly isGone?: boolean;
+}

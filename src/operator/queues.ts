@@ -20,6 +20,19 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
   }
 }
 
+/** A chunk of any format: a JSON string's text, a line for other JSON or for base64, and other text as it is. */
+export function chunkText(bytes: Uint8Array): string {
+  const { encoding, text } = payloadOf(bytes);
+  if (encoding === 'base64') return `base64:${text}\n`;
+  try {
+    const value: unknown = JSON.parse(text);
+    if (JSON.stringify(value) !== text) return text;
+    return typeof value === 'string' ? value : `${text}\n`;
+  } catch {
+    return text;
+  }
+}
+
 /** @throws QuorateError `item-not-found` if the item is gone or in another state */
 export async function applyToItem(
   queue: RawQueue,

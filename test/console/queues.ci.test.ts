@@ -278,6 +278,8 @@ test("a server's roles decide which queues a user sees and changes", async () =>
     items: [{ name: 'read' }, { name: 'read-write' }],
   });
   expect(await asUser('queue-item', 'read')).toMatchObject({ state: 'failed' });
+  expect(await asUser('item-output', 'read')).toMatchObject({ changes: [] });
+  expect(await asUser('item-output', 'hidden')).toMatchObject({ code: 'access-denied' });
   expect(await asUser('change-item', 'read-write')).toEqual({ changed: 1 });
   const denied = await Promise.all([
     ...['queue', 'queue-items', 'queue-item'].map((method) => asUser(method, 'hidden')),

@@ -20,10 +20,11 @@ import { SharedPolls } from '../runtime/shared-polls.ts';
 import { type Streamable, streamable } from '../runtime/streamable.ts';
 import type { OutputEvent, OutputOptions, OutputReader, OutputSoFar } from './types.ts';
 
+type Source = Pick<QueueContext, 'core' | 'queue' | 'name' | 'outputFormat'>;
 type Page = Reply<OutputPage | null>;
 
 const outputOptionNames: NamesOf<OutputOptions> = { after: 'text', signal: 'signal' };
-const startCursor = `${noMark}-0`;
+export const startCursor = `${noMark}-0`;
 /** The epoch's mark, the position, and for the end its state. */
 const cursorPattern = /^([0-9a-z.]{1,32})-(\d{1,15})(?:-(?:completed|failed|cancelled))?$/;
 /** Keeps a reader from spinning on a deposed leader. */
@@ -31,14 +32,14 @@ const staleRetryMs = 100;
 const pollsOf = perStore(() => new SharedPolls<Page>());
 
 /** A position in one output. */
-class Follower {
+export class Follower {
   cursor: string;
-  readonly #context: QueueContext;
+  readonly #context: Source;
   readonly #id: string;
   readonly #wireId: string;
 
   /** @throws QuorateError `invalid-config`, `invalid-name` */
-  constructor(context: QueueContext, id: string, cursor: string) {
+  constructor(context: Source, id: string, cursor: string) {
     if (!cursorPattern.test(cursor)) throw wrongValue('after', cursor, 'the cursor of an event');
     this.cursor = cursor;
     this.#context = context;

@@ -11,6 +11,7 @@ import { useQuery } from '../../state/query.ts';
 import { shownAs } from '../../state/value-forms.ts';
 import { timeText, words } from '../../words/words.ts';
 import { ItemActions, mayChangeQueue } from './actions.tsx';
+import { ItemOutput } from './item-output.tsx';
 import { PushItem } from './push-item.tsx';
 import { RepairActions } from './repair.tsx';
 import { CurrentStep, ItemLink, StepTimeline, Waits } from './step-timeline.tsx';
@@ -65,6 +66,7 @@ export function ItemPanel({ queue, id, backLink, onOpened }: ItemPanelProps) {
       )}
       {item === null && <p class="empty">{text.itemGone}</p>}
       {item && <Details item={item} />}
+      {item !== undefined && <ItemOutput queue={queue} id={id} hasItem={item !== null} />}
     </section>
   );
 }
