@@ -5,7 +5,7 @@ import { freePort } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { browserPages } from './browser.ts';
-import { deploy, markup } from './queue-fixtures.ts';
+import { call, deploy, markup } from './queue-fixtures.ts';
 
 /** The run `a` keeps "one ", loses "void" at `fail()`, and then writes `last`. */
 async function retriedRun(store: Store, last: string) {
@@ -104,11 +104,14 @@ test.each(['embedded', 'connected'] as const)(
 test('the console says that a long output goes on, and loads all of it on request', async () => {
   const { store, url } = await deploy('embedded');
   const queue = store.queue('long');
-  const lines = Array.from({ length: 80 }, (_, at) => `${`${at} `.padEnd(9_999, '.')}\n`);
+  const lines = Array.from({ length: 80 }, (_, at) => `${`${at} `.padEnd(9_999, 'word ')}\n`);
   void queue.work(async (_, { output }) => {
     for (const line of lines) await output.write(line);
   });
   await queue.result(await queue.push(null));
+  expect(await call(url, 'item-output', { queue: 'long', id: 'b' })).toMatchObject({
+    isGone: true,
+  });
   const page = await pages.open(`${url}#/queues`);
   await page.getByRole('link', { name: 'long' }).click();
   await page.getByRole('link', { name: /^Completed/ }).click();

@@ -116,6 +116,11 @@ export class ChatApp {
     return replica.ready();
   }
 
+  /** Runs a module beside the example's files, and returns its output. */
+  runScript(code: string): string {
+    return this.#project.runFile(join('chat', 'script.mjs'), code);
+  }
+
   async close(): Promise<void> {
     this.#proxy.close().closeAllConnections();
     await Promise.all(this.replicas.map((each) => each.end('SIGKILL')));

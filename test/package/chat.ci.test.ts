@@ -97,6 +97,44 @@ test.each([
   expect(app.count('mailing ada')).toBe(mails);
 });
 
+test('on memoryStore(), a failed answer is free, and a client that leaves frees its stream', () => {
+  const output = app.runScript(`
+    import { once } from 'node:events';
+    import { get } from 'node:http';
+    import { setTimeout } from 'node:timers/promises';
+    import { serve } from '@hono/node-server';
+    import { memoryStore } from 'quorate/store';
+    import { chat } from './chat.mjs';
+    import { mockModel } from './original-model.mjs';
+
+    AbortSignal.timeout(${patienceMs}).onabort = () => process.exit(1);
+    const store = memoryStore();
+    const model = mockModel();
+    model.doStream = () => Promise.reject(new Error('down'));
+    const app = await chat(store, model);
+    const headers = { cookie: 'user=ada' };
+    await app.request('/answers/a', { method: 'PUT', body: 'hello', headers });
+
+    const server = serve({ fetch: app.fetch, hostname: '127.0.0.1', port: 0 });
+    await once(server, 'listening');
+    async function readUntil(path, pattern) {
+      const [response] = await once(get({ ...server.address(), host: '127.0.0.1', path, headers }), 'response');
+      let text = '';
+      for await (const part of response) if (pattern.test((text += part))) return console.log('got', pattern);
+    }
+    await readUntil('/credits', /data: 800/);
+    await readUntil('/answers/a', /retry/);
+    // A stream's heartbeat is the only timer that outlasts the wait.
+    while (process.getActiveResourcesInfo().includes('Timeout')) await setTimeout(10, null, { ref: false });
+    while ((await store.queue('answers').get('ada:a')).state !== 'failed') await store.advance(1_000);
+    await store.advance(1_000);
+    await readUntil('/answers/a', /failed/);
+    await readUntil('/credits', /data: 1000/);
+    server.close();
+    await store.close();`);
+  expect(output).toContain('got /failed/\ngot /data: 1000/');
+});
+
 test('an answer is right after a rolling deploy', async () => {
   const page = await halfAnswered();
   const { producer } = app;
