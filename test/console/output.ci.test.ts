@@ -1,11 +1,12 @@
 /** An item's output in the console, and in `quorate queue output`. */
-import { expect, onTestFinished, test } from 'vitest';
-import { bytes, type Store } from '../../src/store.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { nativeRequired } from '../../src/primitives/view.ts';
+import { bytes, memoryStore, type Store } from '../../src/store.ts';
 import { freePort } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 import { browserPages } from './browser.ts';
-import { call, deploy, markup } from './queue-fixtures.ts';
+import { call, deploy, markup, mount } from './queue-fixtures.ts';
 
 /** The run `a` keeps "one ", loses "void" at `fail()`, and then writes `last`. */
 async function retriedRun(store: Store, last: string) {
@@ -73,6 +74,14 @@ test('the command prints any format, and exits with 1 unless the item completes'
   expect(failed.log).toContain('{"a":1}\nplain 42 base64:/w==\n');
   expect(failed.log).toContain('(item-failed)');
   expect(unknown.log).toContain('(item-not-found)');
+});
+
+test('the console shows no error for a cluster that has no outputs yet', async () => {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  const url = await mount(store);
+  vi.spyOn(store.core.executor.cluster, 'require').mockRejectedValue(nativeRequired('output'));
+  expect(await call(url, 'item-output', { queue: 'q', id: 'a' })).toEqual({ changes: [{}] });
 });
 
 const pages = browserPages();
