@@ -84,7 +84,7 @@ export class ConsoleSessions {
     { isLocal, ...options }: CallOptions & { readonly isLocal: boolean },
   ): Promise<Caller | undefined> {
     const { proposer, machine } = this.#init;
-    if (!machine.rules.enabled || token === '') return undefined;
+    if (token === '' || (isLocal && !machine.rules.enabled)) return undefined;
     const find = (): Caller | undefined => {
       const session = this.#read(token);
       if (session === undefined || this.#users.get(session.id) !== session.user) return undefined;
@@ -96,7 +96,7 @@ export class ConsoleSessions {
       await proposer.readIndex(options);
     }
     const caller = find();
-    if (caller !== undefined) return caller;
+    if (caller !== undefined || !machine.rules.enabled) return caller;
     throw new QuorateError('invalid-auth-token', 'the console session has ended: log in again');
   }
 

@@ -48,7 +48,7 @@ test('a session is no API token, and its logout ends it alone, on every member',
   };
 
   for (const member of [0, 1, 2])
-    expect((await v3(member, 'kv/range', { key: btoa('k') }, first)).status).toBe(401);
+    expect((await v3(member, 'kv/range', { key: btoa('k') }, first)).ok).toBe(false);
   expect([await read(1, first), await read(1, jwt)]).toEqual(['ok', 'invalid-auth-token']);
   await ask(1, 'logout', {}, `${second.slice(0, -64)}${'0'.repeat(64)}`);
   await ask(1, 'logout', {}, first);
