@@ -16,7 +16,7 @@ import { pageItems, type SearchSlice } from './queue-protocol.ts';
 
 const sliceMs = 200;
 /** Short reads with a rest after each keep the delay of other calls small. */
-const [itemsPerRead, restMs] = [100, 1];
+const [itemsPerRead, restMs] = [40, 1];
 
 export async function searchItems(
   { core, queue }: Place,

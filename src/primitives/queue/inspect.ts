@@ -132,18 +132,29 @@ export const listItems = rule({
     const layout = openNativeQueue(view, 'read', queue, 'list() on a queue');
     // Read one extra entry to learn whether there is another page.
     const entries = layout.entries(state, limit + 1, cursor, reverse);
-    const items: Described[] = [];
-    let bytes = 0;
-    for (const [at, entry] of entries.entries()) {
-      const item = layout.at(state, entry);
-      if (item !== undefined) items.push(describe(layout, item));
-      bytes += item?.bytes ?? 0;
-      const isFull = bytes > pageBytesMax || at + 1 === limit;
-      if (isFull && at + 1 < entries.length) return { items, cursor: entry };
-    }
-    return { items };
+    const read = (): Page => pageOf(layout, state, entries, limit);
+    // The first page is the one that is read again and again.
+    return cursor === undefined ? read() : layout.view.records.scan(read);
   },
 });
+
+function pageOf(
+  layout: RecordLayout,
+  state: ItemState,
+  entries: readonly string[],
+  limit: number,
+): Page {
+  const items: Described[] = [];
+  let bytes = 0;
+  for (const [at, entry] of entries.entries()) {
+    const item = layout.at(state, entry);
+    if (item !== undefined) items.push(describe(layout, item));
+    bytes += item?.bytes ?? 0;
+    const isFull = bytes > pageBytesMax || at + 1 === limit;
+    if (isFull && at + 1 < entries.length) return { items, cursor: entry };
+  }
+  return { items };
+}
 
 export interface Outcome extends Omit<SavedOutcome, 'state'> {
   readonly id: ByteString;

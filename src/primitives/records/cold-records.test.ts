@@ -109,3 +109,15 @@ it.each([3, 200])('no change to %i keys is lost if evictions interrupt a write-b
     expect([...model.keys()].map((each) => reopened.get(each))).toEqual([...model.values()]);
   }
 });
+
+it('a scan leaves the cache as it was', () => {
+  const { records } = open();
+  records.set('stored', { a: 1 });
+  records.save();
+  records.reset();
+  const hot = records.set('hot', {});
+  const [stored] = records.scan(() => [records.get('stored'), records.get('hot')]);
+  expect(records.get('stored')).not.toBe(stored);
+  expect(records.get('stored')).toEqual(stored);
+  expect(records.get('hot')).toBe(hot);
+});

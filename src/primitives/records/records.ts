@@ -110,6 +110,8 @@ export class Records {
   #isTrimming = false;
   readonly #cold: Cached[] = [];
   #changesAtTrim = 0;
+  /** What the running {@link Records.scan} has loaded. */
+  #scanned: Cached[] | undefined;
 
   constructor(storage: LayeredStore, limits: RecordLimits = defaultLimits) {
     this.#storage = storage;
@@ -182,6 +184,21 @@ export class Records {
   evictOnWrite(key: ByteString): void {
     const cached = this.#young.get(key);
     if (cached !== undefined && cached.dirtyAt !== clean) cached.leavesOnWrite = true;
+  }
+
+  /**
+   * Runs a query whose records are not needed again. Those that it loads leave the cache at once, so they
+   * displace no others, and do not lengthen garbage collections.
+   */
+  scan<Result>(read: () => Result): Result {
+    const loaded: Cached[] = [];
+    this.#scanned = loaded;
+    try {
+      return read();
+    } finally {
+      this.#scanned = undefined;
+      for (const cached of loaded) if (cached.dirtyAt === clean) this.#evict(cached);
+    }
   }
 
   /** The size of the records that the cache can hold. */
@@ -374,6 +391,7 @@ export class Records {
     if (known !== undefined) return known;
     const bytes = readRow(this.#storage, key);
     const cached = this.#add(key, bytes !== undefined, bytes?.length);
+    this.#scanned?.push(cached);
     if (bytes === undefined) return cached;
     const { value, body } = decodeRecord(bytes);
     cached.value = value;
