@@ -64,7 +64,9 @@ export async function eventStream(
   if (response !== undefined && typeof Object(response).writeHead !== 'function')
     throw wrongValue('the response', response, "Node's, or left out to get a `Response`");
   const feed = new Feed(events);
-  const lastEventId = headers.get?.('last-event-id') ?? headers['last-event-id'];
+  // In Node's headers, `get` is whatever the client has sent under that name.
+  const lastEventId =
+    typeof headers.get === 'function' ? headers.get('last-event-id') : headers['last-event-id'];
   // An HTTP/2 response has this state only in its stream.
   if (response?.destroyed || Object(response).stream?.destroyed) return undefined;
   response?.on('close', () => feed.close());

@@ -72,6 +72,13 @@ describe.each([
   ["Node's response, behind compression()", throughNode],
   ['a Response', asResponse],
 ])('%s', (_, get) => {
+  it('takes a request with a header named like a method of Headers', async () => {
+    const t = await rig();
+    const response = await get(t.open, { headers: { get: 'x' } });
+    expect(response.status).toBe(200);
+    await response.body!.cancel();
+  });
+
   it('sends chunks at once, resumes after the last id, and gives 204 after the end', async () => {
     const t = await rig();
     const response = await get(t.open);
