@@ -37,10 +37,11 @@ interface CommonView {
   /** @throws QuorateError `lease-not-found`, `access-denied` */
   requireLease(lease: string): void;
   /**
-   * @param completion the write records finished work, and may exceed the quota by a margin
+   * @param completion the write records finished work, and may exceed the quota by a margin. Output gets half
+   *   of that, so that open streams cannot keep other jobs from finishing.
    * @throws QuorateError `no-space`
    */
-  requireSpace(completion?: boolean): void;
+  requireSpace(completion?: boolean | 'output'): void;
 
   /** Reads do not see the command's own key writes, which commit at one revision when it returns. */
   get(key: ByteString): KeyValue | undefined;

@@ -299,12 +299,15 @@ export class StoreRouter {
   }
 
   #space(): number {
-    const { housekeeping, machine } = this.#init;
+    const { housekeeping, machine, member } = this.#init;
     if (housekeeping.hasSpace) return spaceLevels.free;
     if (!machine.model.isFull) housekeeping.raiseAlarm();
     const { quotaBytes } = housekeeping;
-    const ceiling = quotaBytes + Math.max(quotaBytes * overdraft.share, overdraft.bytesMin);
-    return machine.model.size().usedBytes > ceiling ? spaceLevels.exhausted : spaceLevels.full;
+    const marginBytes = Math.max(quotaBytes * overdraft.share, overdraft.bytesMin);
+    const excessBytes = machine.model.size().usedBytes - quotaBytes;
+    if (excessBytes > marginBytes) return spaceLevels.exhausted;
+    const isTight = excessBytes > marginBytes / 2 && member.engine.has('output');
+    return isTight ? spaceLevels.tight : spaceLevels.full;
   }
 }
 

@@ -22,8 +22,11 @@ import { ExpiredKeys } from './expired-keys.ts';
 import { FastLocks, type Holder } from './fast-locks.ts';
 import { KeyCache } from './key-cache.ts';
 
-/** `full` rejects new data. `exhausted` also rejects data written by work that is finishing. */
-export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
+/**
+ * `full` rejects new data, `tight` also the output of jobs, and `exhausted` also data written by work that is
+ * finishing. The numbers are in the log.
+ */
+export const spaceLevels = { free: 0, full: 1, exhausted: 2, tight: 3 } as const;
 
 /** The key-value state that the store's commands extend. */
 export interface KeyState {
@@ -140,8 +143,9 @@ export class MachineView implements NativeView {
     this.authorizedLeases.add(lease);
   }
 
-  requireSpace(completion = false): void {
+  requireSpace(completion: boolean | 'output' = false): void {
     if (this.space <= (completion ? spaceLevels.full : spaceLevels.free)) return;
+    if (this.space === spaceLevels.tight && completion === true) return;
     const text = 'the store is full: delete keys, drain queues, free disk space or raise the quota';
     throw new QuorateError('no-space', text);
   }

@@ -11,6 +11,7 @@ import { countHits } from '../hit-count.ts';
 import { deleteRange, putKey, write } from '../keys.ts';
 import { resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, authorizeLock, openSession, releaseLock } from '../lock.ts';
+import { openOutput } from '../output/rules.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { authorizeQueue } from '../queue/open-queue.ts';
 import { pushItem } from '../queue/push-item.ts';
@@ -69,6 +70,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
   check(openSession, () => {}),
   check(awaitItems, (view, { queue }) => authorizeQueue(view, 'read', queue)),
   check(stopAwaiting, (view, { queue }) => authorizeQueue(view, 'read', queue)),
+  check(openOutput, (view, { queue }) => authorizeQueue(view, 'read', queue)),
   check(publish, (view, { topic }) => authorizeTopic(view, 'write', topic)),
   check(lastOffset, (view, topic) => authorizeTopic(view, 'read', topic)),
 ]);

@@ -14,7 +14,7 @@ import { onKeyRevisionTimer, onKeyTimer, onLongKeyTimer } from '../key-expiry.ts
 import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
-import { appendOutput, readOutput } from '../output/rules.ts';
+import { appendOutput, openOutput, readOutput } from '../output/rules.ts';
 import { onShelfTimer } from '../output/shelves.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { onNoticesTimer, subscribeHook, trimNotices } from '../queue/hooks.ts';
@@ -89,7 +89,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
   [reportStopping, whenStopped, deferRun, whenLaneReady, reportLostClaim],
   [sendOrStart, recordMapList],
-  [appendOutput, readOutput],
+  [appendOutput, openOutput, readOutput],
   [publish, lastOffset, readTopic, followTopic],
 ];
 

@@ -53,6 +53,10 @@ export interface Head {
   /** How much more the last page takes. */
   room: number;
   readonly writers: Record<string, Writer>;
+  /** How many of them have no `order`. Without any, a restart need not look at the others. */
+  unrecorded: number;
+  /** For each race whose winner has failed, the losers that a retry could make win. A completion voids them. */
+  spared?: Record<string, string[]>;
   readonly epochs: Epoch[];
   end?: { readonly state: FinishedState; readonly atMs: number } | undefined;
 }
@@ -89,8 +93,8 @@ export class OutputLog {
     const { records } = this.view;
     this.view.notify(this.#key);
     if (this.head !== undefined) return records.edit(this.#key, addedBytes);
-    const head = { position: 0, bytes: 0, size: 0, pages: [], room: 0, writers: {}, epochs: [] };
-    return records.set<Head>(this.#key, head);
+    const totals = { position: 0, bytes: 0, size: 0, room: 0, unrecorded: 0 };
+    return records.set<Head>(this.#key, { ...totals, pages: [], writers: {}, epochs: [] });
   }
 
   beginEpoch(reset?: Epoch['reset']): void {
@@ -105,6 +109,7 @@ export class OutputLog {
     const isNew = this.head?.writers[name] === undefined;
     const head = this.edit(isNew ? name.length + 64 : 0);
     const size = sizeOfRun(name, lengths.length, body.length) + (isNew ? overhead.writer : 0);
+    if (isNew) head.unrecorded++;
     head.writers[name] ??= { first: head.position, last: 0, bytes: 0, size: 0 };
     const writer = head.writers[name];
     for (const total of [head, writer]) {
@@ -138,16 +143,31 @@ export class OutputLog {
     records.set(key, runs, joinBytes([records.body(key)!, body]));
   }
 
-  /** Deletes the chunks of the writers that `isVoid` picks, and resets them for readers. */
-  void(isVoid: (name: string, writer: Readonly<Writer>) => boolean): void {
-    const all = Object.entries(this.head?.writers ?? {});
-    this.view.charge(all.length * overhead.run);
-    const voided = new Map(all.filter(([name, writer]) => isVoid(name, writer)));
+  /** The writer's step has its result. */
+  keep(name: string, order: number): void {
+    const head = this.edit();
+    if (head.writers[name]!.order === undefined) head.unrecorded--;
+    head.writers[name]!.order = order;
+  }
+
+  /** The names of the writers that `isPicked` accepts. It looks at all of them. */
+  writers(isPicked: (name: string, writer: Readonly<Writer>) => boolean): string[] {
+    const { writers = {} } = this.head ?? {};
+    const names = Object.keys(writers);
+    this.view.charge(names.length * overhead.run);
+    return names.filter((name) => isPicked(name, writers[name]!));
+  }
+
+  /** Deletes the chunks of these writers, if they have any, and resets them for readers. */
+  void(names: Iterable<string>): void {
+    const voided = new Set([...names].filter((name) => this.head?.writers[name] !== undefined));
     if (voided.size === 0) return;
     const head = this.edit();
     let [first, last] = [head.position, 0];
-    for (const [name, writer] of voided) {
+    for (const name of voided) {
+      const writer = head.writers[name]!;
       delete head.writers[name];
+      if (writer.order === undefined) head.unrecorded--;
       head.bytes -= writer.bytes;
       head.size -= writer.size;
       [first, last] = [Math.min(first, writer.first), Math.max(last, writer.last)];
@@ -155,7 +175,7 @@ export class OutputLog {
     }
     // Runs in one page must be consecutive to be merged, so later chunks start a new one.
     head.room = 0;
-    if (voided.size === all.length) return this.#dropPages(head.pages.splice(0));
+    if (head.size === 0) return this.#dropPages(head.pages.splice(0));
     const from = this.pageAt(first);
     head.pages = head.pages.filter(
       (page, at) => at < from || page > last || this.#removeRuns(page, voided),
@@ -163,7 +183,7 @@ export class OutputLog {
   }
 
   /** Returns whether the page still exists. */
-  #removeRuns(page: number, voided: ReadonlyMap<string, unknown>): boolean {
+  #removeRuns(page: number, voided: ReadonlySet<string>): boolean {
     const all = this.runsIn(page);
     const kept = all.filter(({ run }) => !voided.has(run[0]));
     if (kept.length === 0) this.#dropPages([page]);

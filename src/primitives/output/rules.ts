@@ -9,7 +9,7 @@ import { unclaimedOutcome } from '../queue/tickets.ts';
 import { requireClaim } from '../queue/work.ts';
 import * as is from '../shape.ts';
 import { requireBlobs, rule } from '../view.ts';
-import { outputOf } from './item-events.ts';
+import { mayVanish, outputOf } from './item-events.ts';
 import {
   type Head,
   handlerWriter,
@@ -63,14 +63,14 @@ export const appendOutput = rule({
     requireBlobs(blobs, 1);
     const voided = new Set(voids.filter((name) => log.head?.writers[name]?.order === undefined));
     checkSize(log, voided, runs, blobs[0]!);
-    if (runs.length > 0) view.requireSpace(true);
+    if (runs.length > 0) view.requireSpace('output');
     layout.renew(item);
     item.claim!.appends = appends + 1;
     // An output that has lost the chunks of recorded steps stays expired, because it could not be whole.
     if (log.head === undefined && (item.output === 'recorded' || runs.length === 0)) return 0;
     item.output ??= 'written';
     if (appends === 0 || log.head === undefined) log.beginEpoch();
-    if (voided.size > 0) log.void((name) => voided.has(name));
+    log.void(voided);
     let offset = 0;
     for (const [writer, lengths] of runs) {
       const body = blobs[0]!.subarray(offset, offset + sum(lengths));
@@ -107,6 +107,24 @@ export function outputTooLarge(id: ByteString): QuorateError {
   return new QuorateError('output-too-large', text);
 }
 
+/** Gives an item an empty output, so that its reader gets the end even if the item is then deleted at once. */
+export const openOutput = rule({
+  name: 'output-open',
+  since: 'output',
+  args: is.object({ queue: is.name, id: is.name }),
+  // Retried later, it would miss the end.
+  isEssential: () => true,
+  run(view, { queue, id }): null {
+    const layout = openNativeQueue(view, 'read', queue, outputFeature);
+    const item = layout.unfinished(id);
+    if (item === undefined || !mayVanish(layout, item)) return null;
+    layout.touch(item);
+    item.output = 'written';
+    outputOf(layout, id).edit();
+    return null;
+  },
+});
+
 /** What follows a cursor, in this order. Each run has one blob. */
 export interface OutputPage {
   /** The cursor is not from this output, so the page begins at the start. */
@@ -117,6 +135,8 @@ export interface OutputPage {
   /** Whether the output has more chunks. */
   isCut: boolean;
   end?: { readonly state: FinishedState; readonly position: number } | undefined;
+  /** The item could be deleted without leaving an end, so the reader must call {@link openOutput}. */
+  needsOpening?: true;
 }
 
 /** Returns null if nothing follows the cursor yet. */
@@ -141,6 +161,8 @@ export const readOutput = rule({
     };
     if (head !== undefined) attachRuns(log, page.restarts ? 0 : position, page);
     if (state !== undefined && !page.isCut) page.end = { state, position: head?.position ?? 0 };
+    const silent = head === undefined ? layout.unfinished(id) : undefined;
+    if (silent !== undefined && mayVanish(layout, silent)) return { ...page, needsOpening: true };
     return page.restarts || page.end || page.resets.length + page.runs.length > 0 ? page : null;
   },
 });

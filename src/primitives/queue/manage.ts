@@ -34,7 +34,7 @@ export const configureQueue = rule({
   since: 'always',
   args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
   needs({ settings }) {
-    if (settings.keepOutput !== undefined) return 'output';
+    if ((settings.keepOutput ?? settings.hasOutput) !== undefined) return 'output';
     if (settings.limitsIds !== undefined) return 'kept-ids';
     return settings.versionTimeoutMs === undefined ? undefined : 'item-versions';
   },

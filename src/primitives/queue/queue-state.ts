@@ -23,6 +23,8 @@ export const settingsShape = is.object({
   limitsIds: is.optional(is.flag),
   keepFailed: is.optional(retentionShape),
   keepOutput: is.optional(retentionShape),
+  /** The program has set `output` or `keepOutput`, so an item that writes nothing has an empty output. */
+  hasOutput: is.optional(is.flag),
   paused: is.optional(is.flag),
   versionTimeoutMs: is.optional(is.duration),
 });

@@ -95,7 +95,7 @@ export const decideRace = rule({
       journal.markers = (journal.markers ?? 0) + 1;
     }
     const orphans = stopLosers(layout, item, journal, groupPath(ref), losers);
-    outputOnRace(layout, item, race);
+    if (ends) outputOnRace(layout, item, race);
     if (ends) endStep(journal, race, view.nowMs, undefined);
     pageOut(layout, item, journal);
     const result = copyOf(race);

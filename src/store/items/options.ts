@@ -189,6 +189,7 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     keepOutput: ifGiven('keepOutput', options.keepOutput, (name, keep) =>
       retentionOf(name, keep, defaultOutputRetention),
     ),
+    hasOutput: (options.output ?? options.keepOutput) !== undefined,
     versionTimeoutMs: ifGiven('versionTimeoutMs', options.versionTimeoutMs, (name, ms) =>
       Math.max(1, wireDuration(durationOf(name, ms))),
     ),

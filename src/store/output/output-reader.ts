@@ -5,6 +5,7 @@ import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.
 import {
   noMark,
   type OutputPage,
+  openOutput,
   outputFeature,
   readOutput,
 } from '../../primitives/output/rules.ts';
@@ -57,7 +58,10 @@ export class Follower {
   async read(limits: Limits): Promise<Page> {
     const { executor } = this.#context.core;
     await executor.cluster.require('output', outputFeature, limits);
-    return executor.run(readOutput, this.#args, limits);
+    const page = await executor.run(readOutput, this.#args, limits);
+    if (page.value?.needsOpening)
+      await executor.run(openOutput, { queue: this.#context.queue, id: this.#wireId }, limits);
+    return page;
   }
 
   /** Waits for a page. A poll can see stale state, so a read confirms anything but further events. */
@@ -67,7 +71,8 @@ export class Follower {
     try {
       const poll = (unused: CancelSignal) => core.executor.poll(readOutput, this.#args, unused);
       const page = await pollsOf(core).join(key, signal, poll);
-      if (!page?.value?.restarts && !page?.value?.end) return page;
+      const { restarts, end, needsOpening } = page?.value ?? {};
+      if (!restarts && !end && !needsOpening) return page;
     } catch (error) {
       if (isTransient(error)) throw error;
     }
@@ -119,7 +124,7 @@ export function followOutput(
   const follower = new Follower(context, id, after || startCursor);
   const stop = new CancelController();
   const isFinal = (error: unknown): boolean =>
-    isRejection(error) || hasCode(error, 'item-not-found');
+    (isRejection(error) && !hasCode(error, 'no-space')) || hasCode(error, 'item-not-found');
   const fields = { queue: context.name, id };
   const task = { action: 'read the output of a job', fields, signal: stop, isFinal };
   const signals = [signal, phase.signal('ending')];

@@ -33,11 +33,16 @@ function handled(write: Promise<void>): Promise<void> {
 export class ClaimOutput extends OutputBuffer {
   /** The writers that have chunks, by name, until their step is recorded or they are given up. */
   readonly unrecorded = new Map<string, OutputWriter>();
+  /** Those of them whose step has thrown to the handler, which may still catch that. */
+  readonly thrown = new Set<OutputWriter>();
 
-  /** Gives up the attempts of steps that have no result, by default all. */
-  giveUp(isPicked: (call: Caller) => boolean = () => true): void {
-    for (const writer of this.unrecorded.values())
-      if (writer.call !== undefined && isPicked(writer.call)) writer.giveUp();
+  writerOf({ ref }: Caller): OutputWriter | undefined {
+    return this.unrecorded.get(groupPath(ref));
+  }
+
+  threw(call: Caller): void {
+    const writer = this.writerOf(call);
+    if (writer?.call === call) this.thrown.add(writer);
   }
 }
 
@@ -178,7 +183,8 @@ export class OutputWriter implements Source {
   /** For the handler: prepares a completion or suspension, and returns the claim for it. */
   async finish(): Promise<ClaimRef> {
     const host = this.#host;
-    host.output?.giveUp();
+    for (const writer of host.output?.unrecorded.values() ?? [])
+      if (writer.call !== undefined) writer.giveUp();
     await this.flush().catch((error: unknown) => {
       // The caller's command finds that out too, and reports how the handler has ended.
       if (!hasCode(error, 'lock-lost')) throw error;
@@ -204,6 +210,7 @@ export class OutputWriter implements Source {
     if (!hasChunks) return;
     this.interrupt();
     output.unrecorded.delete(this.name);
+    output.thrown.delete(this);
     output.add(this, undefined);
   }
 

@@ -118,14 +118,14 @@ export class StoredSettings {
     if (settings === undefined) return;
     const { cluster } = core.executor;
     if (settings.keepOutput) await cluster.require('output', optionOf(name, 'keepOutput'), limits);
-    if (settings.limitsIds) await core.client.retry(limits, (attempt) => cluster.check(attempt));
-    // Below that level, every limit frees ids anyway.
+    if (settings.limitsIds || settings.hasOutput)
+      await core.client.retry(limits, (attempt) => cluster.check(attempt));
+    // Below that level, every limit frees ids anyway, and nothing has an output.
     const limitsIds = (settings.limitsIds && cluster.has('kept-ids')) || undefined;
-    await core.executor.run(
-      configureQueue,
-      { queue, settings: { ...settings, limitsIds } },
-      limits,
-    );
+    const hasOutput = (settings.hasOutput && cluster.has('output')) || undefined;
+    const known = { ...settings, limitsIds, hasOutput };
+    if (Object.values(known).some(Boolean))
+      await core.executor.run(configureQueue, { queue, settings: known }, limits);
   }
 }
 

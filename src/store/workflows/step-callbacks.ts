@@ -47,7 +47,6 @@ interface Running {
   readonly number: number;
   readonly signal: LazySignal;
   stop(why: 'timeout' | 'dismissed', reason: unknown): void;
-  renew?: () => void;
 }
 
 interface CallbackEvents {
@@ -64,6 +63,7 @@ export class StepCallbacks {
   /** The `number` of the latest callback, and of the latest whose caller has yielded, so that a limiter can be running its task. */
   #started = 0;
   #yielded = 0;
+  #progressMs = Number.NEGATIVE_INFINITY;
   /** The latest `run.postpone()` that any step up to this `number` may have called. */
   #stray: { readonly number: number; readonly delayMs: number } | undefined;
   /** The running steps in whose context it was called, with the latest `number` by then. */
@@ -160,14 +160,14 @@ export class StepCallbacks {
 
   /** A branch has gone on, so it has caught the failures that it got, and their output is void. */
   wentOn(branch: Branch): void {
-    this.#link.host.output?.giveUp((caller) => {
-      const call = caller as Call;
-      return call.returnedAt !== undefined && call.branch.isWithin(branch);
-    });
+    const thrown = this.#link.host.output?.thrown;
+    if (thrown === undefined) return;
+    for (const writer of thrown) if ((writer.call as Call).branch.isWithin(branch)) writer.giveUp();
   }
 
+  /** A stream calls it many times a second, so each step's timer moves only when it fires too early. */
   progressed(): void {
-    for (const { renew } of this.#running.values()) renew?.();
+    this.#progressMs = this.#link.host.context.core.clock.monotonicMs();
   }
 
   /** Settles with the callback, or earlier if it times out or is dismissed. */
@@ -217,19 +217,13 @@ export class StepCallbacks {
       this.#running.set(call, running);
       if (running.number === this.#yielded + 1) void resolved.then(this.#onYield);
       if (policy !== undefined) {
-        const arm = (): void => {
-          cancelTimeout?.();
-          cancelTimeout = after(clock, policy.timeoutMs, () => {
-            const text = `step "${call.ref.name}" did not finish within ${policy.timeoutMs} ms: raise its timeoutMs`;
-            running.stop('timeout', new QuorateError('timeout', text));
-          });
+        const onTimer = (): void => {
+          const leftMs = this.#progressMs + policy.timeoutMs - clock.monotonicMs();
+          const text = `step "${call.ref.name}" did not finish within ${policy.timeoutMs} ms: raise its timeoutMs`;
+          if (policy.isRenewable && leftMs > 0) cancelTimeout = after(clock, leftMs, onTimer);
+          else running.stop('timeout', new QuorateError('timeout', text));
         };
-        arm();
-        // Outside the step's context, or a virtual clock would take the step to be waiting for this timer.
-        if (policy.isRenewable)
-          running.renew = shortLived(() =>
-            handlerContext.extend({ call: { branch: call.branch } }, arm),
-          );
+        cancelTimeout = after(clock, policy.timeoutMs, onTimer);
         host.keepClaim();
       }
       this.#events.onStart();

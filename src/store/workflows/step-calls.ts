@@ -202,7 +202,7 @@ export class StepCalls {
 
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
     const { host } = this.#link;
-    host.output?.giveUp((earlier) => earlier === call);
+    host.output?.writerOf(call)?.giveUp();
     const buffer = new WriteBuffer(host.context.core);
     buffer.origin = shortLived(() => this.#originOf(call));
     return { call, number, policy, buffer, writer: new OutputWriter(host, call) };

@@ -303,6 +303,7 @@ export class StepRunner {
     call.returnedAt = ++this.#returned;
     if (has(outcome, 'value')) call.resolve(outcome.value);
     else call.reject(outcome.error);
+    if (has(outcome, 'error')) this.link.host.output?.threw(call);
     if (has(outcome, 'error') && isRecorded && (call.reruns ?? call.ref.branch) !== undefined) {
       const reruns = call.reruns ?? [call.order!];
       call.branch.failures.push({ call, error: outcome.error, reruns });

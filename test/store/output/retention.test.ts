@@ -1,7 +1,7 @@
 /** How long the output of a finished item is kept. */
 import { expect, it } from 'vitest';
 import { json, type QueueOptions } from '../../../src/store.ts';
-import { outputRig } from '../support/output-rig.ts';
+import { outputRig, Page } from '../support/output-rig.ts';
 import { fail, numbers, rejects, rig } from '../support/rig.ts';
 
 const dayMs = 86_400_000;
@@ -71,17 +71,43 @@ it.each([{}, { keepCompleted: { count: 0 } }])('discard() erases it (%o)', async
   expect(t.records().filter((key) => key.includes('output'))).toEqual([]);
 });
 
-it('ends for an item that is deleted without having written', async () => {
-  const t = await outputRig({ keepCompleted: { count: 0 } });
-  await t.remote.cancel('a');
-  await t.pass(0);
-  expect(t.live.log).toEqual(['end cancelled']);
-  expect(t.stored()).toEqual([]);
-  // Once the queue has outputs, a reader that comes later gets the end too.
-  void t.queue.work((value, { output }) => value && output.write(value));
-  for (const value of [1, 0]) await t.within(10, t.queue.push(value, { id: `${value}` }));
-  await t.pass(30_000);
-  expect((await t.read(undefined, '0')).log).toEqual(['end completed']);
+it.each(['is slow', 'is awaited', 'is cancelled', 'finds the store full'])(
+  'ends for the reader of an item that writes nothing, %s, and is deleted at once',
+  async (how) => {
+    const t = rig();
+    await t.queue.push(0, { id: 'a', keepCompleted: false });
+    const following = new Page().follow(t.remote, 'a');
+    const result = how === 'is awaited' && t.queue.result('a');
+    t.cluster.setFull(how === 'finds the store full');
+    await t.pass(how === 'is slow' ? 60_000 : 0);
+    if (how === 'is cancelled') await t.queue.cancel('a');
+    else void t.queue.work(() => {});
+    const [{ log, error }] = await t.within(100, Promise.all([following, result]));
+    const state = how === 'is cancelled' ? 'cancelled' : 'completed';
+    expect([log, error]).toEqual([[`end ${state}`], undefined]);
+  },
+);
+
+it.each([{ output: json() }, { keepOutput: { count: 9 } }, {}])(
+  'keeps the end of such an item for later readers only if the queue is meant for output (%o)',
+  async (options) => {
+    const t = rig('native', { ...options, keepCompleted: { count: 0 } });
+    void t.queue.work((value, { output }) => value && output.write(value));
+    for (const value of [1, 0]) await t.within(10, t.queue.push(value, { id: `${value}` }));
+    await t.pass(59_000);
+    const { log, error } = await t.within(0, new Page().follow(t.remote, '0'));
+    expect([log, Object(error).code]).toEqual(
+      Object.keys(options).length > 0 ? [['end completed'], undefined] : [[], 'item-not-found'],
+    );
+  },
+);
+
+it('stores and sends nothing for a reader of an item that is kept', async () => {
+  const t = rig();
+  await t.queue.push(0, { id: 'a' });
+  void t.queue.work(() => t.sleep(10));
+  expect((await t.within(100, new Page().follow(t.queue, 'a'))).log).toEqual(['end completed']);
+  expect([t.sent('output-open'), t.records().filter((key) => /output/.test(key))]).toEqual([0, []]);
 });
 
 it.each([false, true])(

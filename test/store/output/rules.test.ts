@@ -1,10 +1,11 @@
 /** The rules of an output, one log entry at a time, with every record read back from storage. */
 import { expect, it } from 'vitest';
 import { spaceLevels } from '../../../src/primitives/native/machine-view.ts';
-import { appendOutput, readOutput } from '../../../src/primitives/output/rules.ts';
+import { appendOutput, openOutput, readOutput } from '../../../src/primitives/output/rules.ts';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
 import { completeItem, releaseItem } from '../../../src/primitives/queue/work.ts';
 import type { AnyRule } from '../../../src/primitives/view.ts';
+import { recordStep } from '../../../src/primitives/workflow/steps.ts';
 import { numbers } from '../support/rig.ts';
 import { noRetention, RuleRig, throws } from '../support/rule-rig.ts';
 
@@ -45,10 +46,13 @@ it('skips a repeated append, and takes none from an earlier claim', () => {
   expect(t.read()).toBeNull();
 });
 
-it('stops at the margin of a full store, where voiding and completing still work', () => {
+it('stops halfway through the margin of a full store, where voiding and completing still work', () => {
   const t = writing();
   t.space = spaceLevels.full;
   t.append('a/0', [10]);
+  t.space = spaceLevels.tight;
+  throws(() => t.append('a/0', [10]), 'no-space');
+  t.run(recordStep, { ...t.held(), step: { kind: 'step', name: 'b', occurrence: 0 } });
   t.space = spaceLevels.exhausted;
   throws(() => t.append('a/0', [10]), 'no-space');
   expect(t.run(appendOutput, t.argsOf([], ['a/0']), new Uint8Array())).toBe(0);
@@ -91,7 +95,11 @@ it('needs the permissions of the queue', () => {
   const [read, write] = ['read', 'write'].map(
     (each) => `${each} quorate/queue/q/ quorate/queue/q0`,
   );
-  expect([checksOf(readOutput), checksOf(appendOutput)]).toEqual([[read], [read, write]]);
+  expect([readOutput, openOutput, appendOutput].map(checksOf)).toEqual([
+    [read],
+    [read],
+    [read, write],
+  ]);
 });
 
 it('rejects all that concerns an output below its level, as release 0.8 does', () => {

@@ -139,6 +139,32 @@ it.each([10, 20])('has the text of a loser (%i ms) that wins after a retry', asy
   expect((await t.read()).log).toEqual(['b', 'end completed']);
 });
 
+/** A race whose winner fails the first time. Meanwhile `b` has ended, but is still sending its chunk. */
+function closeRace(run: WorkflowRun, t: Rig) {
+  const isFirst = t.seen.push(0) === 1;
+  if (isFirst) {
+    t.inject('step-fail', (send) => t.sleep(20).then(send));
+    t.inject('output-append', (send) => send().finally(() => t.sleep(50)));
+  }
+  return run.race('r', {
+    a: () => run.step('s', () => t.sleep(isFirst ? 10 : 1_000).then(bad)),
+    b: () => run.step('s', ({ output }) => t.sleep(15).then(() => output.write(t.seen.length))),
+    c: () => run.step('s', () => t.sleep(isFirst ? 200 : 1_000)),
+  });
+}
+
+it('keeps the text of a loser that a retry makes win with its recorded result', async () => {
+  const t = await running(closeRace);
+  await t.flow.retry('a');
+  await t.pass(5_000);
+  expect((await t.read()).log).toEqual([1, 'end completed']);
+});
+
+it('voids that text if the run completes instead', async () => {
+  const t = await running((run, t) => closeRace(run, t).catch(() => {}));
+  expect(t.live.log).toEqual([1, 'reset r/0/b/s/0', 'end completed']);
+});
+
 it('voids everything with continueAsNew()', async () => {
   let runs = 0;
   const t = await running(async (run, t) => {

@@ -47,6 +47,7 @@ it.each<[string, unknown, string[]]>([
   ['invoke', { queue: 'q', child: { queue: 'c' } }, [...writeQueue('q'), ...writeQueue('c')]],
   ['step-result', ['q'], writeQueue('q')],
   ['output-append', item, writeQueue('q')],
+  ['output-open', item, [range('read', 'queue/q')]],
   ['await', item, [range('read', 'queue/q')]],
   ['unawait', item, [range('read', 'queue/q')]],
   ['publish', { topic: 't' }, [range('write', 'topic/t')]],

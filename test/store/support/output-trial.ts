@@ -9,6 +9,7 @@ import {
   type Queue,
   type StepRun,
   type Store,
+  type Workflow,
   type WorkflowRun,
 } from '../../../src/store.ts';
 import { runControlFlow } from './control-flow.ts';
@@ -24,10 +25,14 @@ interface Speech {
   readonly chunks: number[];
 }
 
+interface Part {
+  readonly program: Program;
+  readonly at: string;
+}
+
 const options = { attempts: 50, retryMs: 20, output: json<number>() } as const;
 const names = ['flow', 'plain'] as const;
 const faults = ['crash', 'drain', 'outage', 'recovery', 'cancel'] as const;
-const isUnder = (path: string, prefix: string): boolean => path.startsWith(`${prefix}/`);
 
 /** Returns the violations, and the kinds of events that readers have had. */
 export function runOutputTrial(seed: number): Promise<{ problems: string[]; kinds: string[] }> {
@@ -43,6 +48,7 @@ class Trial {
   readonly #tries = new Map<string, number>();
   readonly #pages: { readonly name: string; readonly page: Page; readonly done: Promise<void> }[] =
     [];
+  readonly #children = new Set<string>();
   #chunks = 0;
   #isSettled = false;
 
@@ -85,7 +91,8 @@ class Trial {
     for (const queue of queues) await this.#finish(queue);
     this.#isSettled = true;
     await cluster.within(60_000, Promise.all(this.#pages.map(({ done }) => done)));
-    for (const queue of queues) await this.#check(queue);
+    for (const queue of queues) await this.#check(queue, 'top');
+    for (const id of this.#children) await this.#check(client.queue('child'), id);
     for (const { text } of cluster.lines) if (/unexpected/.test(text)) this.#problems.push(text);
     for (const store of [client, ...workers, ...readers]) cluster.crash(store);
     const kinds = this.#pages.flatMap(({ page }) =>
@@ -132,10 +139,19 @@ class Trial {
 
   #start(program: Program): Store {
     const store = this.#open();
+    const child = store.workflow('child', json<Part>(), options);
+    void child.work(
+      async ({ program, at }, run) => {
+        const heard: number[] = [];
+        this.#children.add(run.id);
+        await this.#evaluate({ run, heard, child }, program, at);
+        return heard;
+      },
+      { concurrency: 100 },
+    );
     void store.workflow('flow', json(), options).work(async (_, run) => {
       const heard: number[] = [];
-      const lost: string[] = [];
-      await this.#evaluate({ run, heard, lost }, program, '');
+      await this.#evaluate({ run, heard, child }, program, '');
       for (const [name, fails] of [
         ['cut', 0],
         ['last', 1],
@@ -143,7 +159,7 @@ class Trial {
         const work = (step: StepRun) => this.#work(name, step, 100, fails);
         heard.push(await run.step(name, work, { attempts: 1, crashes: 50, timeoutMs: 500 }));
       }
-      return { heard, lost };
+      return heard;
     });
     const plain = store.queue('plain', json(), { ...options, visibilityMs: 1_000 });
     void plain.work((_, run) => this.#handle(run));
@@ -159,16 +175,16 @@ class Trial {
       () => {},
     );
     heard.push(await this.#work('handler', run, 600, 1));
-    return { heard, lost: [] };
+    return heard;
   }
 
-  /** @param execution `heard` gets the results of steps, and `lost` the branches that lost to a sound winner */
+  /** @param execution `heard` gets the results of steps */
   async #evaluate(
-    execution: { run: WorkflowRun; heard: number[]; lost: string[] },
+    execution: { run: WorkflowRun; heard: number[]; child: Workflow<Part> },
     program: Program,
     at: string,
   ): Promise<unknown> {
-    const { run, heard, lost } = execution;
+    const { run, heard, child } = execution;
     const path = `${at}/${program.id}`;
     const part = (inner: Program, key = '') => this.#evaluate(execution, inner, `${path}${key}`);
     switch (program.type) {
@@ -178,19 +194,21 @@ class Trial {
         return heard.push(await run.step(id, (step) => this.#work(path, step, ms, fails), policy));
       }
       case 'wait':
-      case 'native-race':
         return run.sleep(program.id, program.ms);
+      case 'native-race': {
+        const { id, ms } = program;
+        const work = (step: StepRun) => this.#work(`${path}/native`, step, ms, 0);
+        const contenders = [run.step(id, work), run.sleep(id, Math.ceil(ms / 2))];
+        const speech = await Promise.race(contenders);
+        return typeof speech === 'number' && heard.push(speech);
+      }
       case 'patch':
         return run.patched(path);
       case 'child':
-        return part(program.body);
+        return run.invoke(program.id, child, { program: program.body, at: path });
       case 'race': {
-        const branches = program.parts.map((each, index) => () => part(each, `:${index}`));
-        const { winner } = await run.race(program.id, Object.fromEntries(branches.entries()));
-        if (JSON.stringify(program.parts[Number(winner)]).includes(`"fails":${always}`)) return;
-        for (const index of branches.keys())
-          if (`${index}` !== winner) lost.push(`${path}:${index}`);
-        return;
+        const branches = program.parts.map((each, index) => () => part(each, `:race${index}`));
+        return run.race(program.id, Object.fromEntries(branches.entries()));
       }
       default:
         return runControlFlow(run, program, part);
@@ -235,11 +253,14 @@ class Trial {
     throw new Error(`${queue.name} is still ${state}: ${error} ${JSON.stringify(steps.at(-1))}`);
   }
 
-  async #check(queue: Queue<unknown>): Promise<void> {
+  async #check(queue: Queue<unknown>, id: string): Promise<void> {
     const note = (text: string, ...values: unknown[]) =>
       this.#problems.push(`${queue.name}: ${text} ${JSON.stringify(values)}`);
-    const { state, result, steps } = (await queue.get('top'))!;
-    const stored = (await queue.outputSoFar('top')).chunks.map(({ value }) => value);
+    const item = await queue.get(id);
+    // A recovery can lose a child.
+    if (item === undefined && id !== 'top') return;
+    const { state, result, steps } = item!;
+    const stored = (await queue.outputSoFar(id)).chunks.map(({ value }) => value);
     for (const { name, page } of this.#pages) {
       if (name !== queue.name) continue;
       if (page.error !== undefined || page.log.at(-1) !== `end ${state}`)
@@ -247,15 +268,15 @@ class Trial {
       if (!isDeepStrictEqual(page.values, stored)) note('a reader differs', page.values, stored);
     }
     if (state !== 'completed') return;
-    const { heard, lost } = result as unknown as { heard: number[]; lost: string[] };
-    // A result that no branch got is that of a loser. It stays only if the winner may have failed.
-    const spared = steps.flatMap(({ kind, result }) => {
+    // The loser of a native race goes on, and keeps the text of its result unless its branch has lost too.
+    const unheard = steps.flatMap(({ kind, result }) => {
       const speech =
         kind === 'step' && typeof result === 'number' ? this.#speeches[result] : undefined;
-      const mayStay = speech && !lost.some((loser) => isUnder(speech.path, loser));
-      return mayStay && stored.includes(speech.chunks[0]) ? speech : [];
+      if (!speech?.path.endsWith('/native')) return [];
+      return !speech.path.includes(':race') || stored.includes(speech.chunks[0]) ? speech : [];
     });
-    const speeches = new Set([...heard.map((speech) => this.#speeches[speech]!), ...spared]);
+    const heard = (result as unknown as number[]).map((speech) => this.#speeches[speech]!);
+    const speeches = new Set([...heard, ...unheard]);
     const expected = [...speeches].flatMap(({ chunks }) => chunks).sort((a, b) => a - b);
     if (!isDeepStrictEqual(stored, expected)) note('the output is wrong', stored, expected);
   }

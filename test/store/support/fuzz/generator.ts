@@ -415,6 +415,7 @@ export class EntryGenerator {
             keepCompleted: this.#maybe(this.#retention),
             keepFailed: this.#maybe(this.#retention),
             keepOutput: this.#newer(this.#retention),
+            hasOutput: this.#newer(() => true),
             versionTimeoutMs: this.#newer(this.#duration),
             paused: this.#maybe(() => this.#chance(0.2)),
           },

@@ -141,6 +141,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
     ],
     ['output-append', append],
     ['output-append', append],
+    ['output-open', () => [(({ queue, claim }) => ({ queue, id: claim.id }))(held())]],
     ['claim-lost', () => [held()]],
     [
       'stopping',

@@ -34,7 +34,9 @@ export function wakeUpCheck({ store, rules }: KvMachine): (at: string) => void {
       const { rule, args } = wait;
       const identity = rules.enabled ? root : undefined;
       const [result] = store.query([[rule.name, args, 0]], identity, format.nowMs).results;
-      if (Array.isArray(result) && result[0] === null) idle.add(wait);
+      // A reader that has missed a queue's new retention has no event to wake for.
+      if (Array.isArray(result) && Object(result[0]).needsOpening) idle.delete(wait);
+      else if (Array.isArray(result) && result[0] === null) idle.add(wait);
       else if (idle.delete(wait))
         expect([...notified], `${rule.name} (${at})`).toContain(rule.channel!(args));
     }
