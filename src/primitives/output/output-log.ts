@@ -219,6 +219,7 @@ export class OutputLog {
   }
 
   #dropPages(pages: readonly number[]): void {
+    this.view.charge(pages.length * pageSize);
     for (const page of pages) this.view.records.drop(this.#pageKey(page));
   }
 

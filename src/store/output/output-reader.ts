@@ -2,6 +2,8 @@
 
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
+import { Lane } from '../../ports/scheduler.ts';
+import { sum } from '../../primitives/output/output-log.ts';
 import {
   noMark,
   type OutputPage,
@@ -15,6 +17,7 @@ import { wireName } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { decoded } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
+import { deliveryUs } from '../runtime/delivery-budget.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { perStore } from '../runtime/per-store.ts';
 import { SharedPolls } from '../runtime/shared-polls.ts';
@@ -31,6 +34,13 @@ const cursorPattern = /^([0-9a-z.]{1,32})-(\d{1,15})(?:-(?:completed|failed|canc
 /** Keeps a reader from spinning on a deposed leader. */
 const staleRetryMs = 100;
 const pollsOf = perStore(() => new SharedPolls<Page>());
+const laneOf = perStore(({ clock }) => new Lane(clock));
+
+/** Counts whole pages, so that the readers of one output stay at one cursor, and share their poll. */
+function costUsOf({ value, blobs }: Page): number {
+  const chunks = sum(value?.runs.map(([, , lengths]) => lengths.length) ?? []);
+  return chunks * deliveryUs() + deliveryUs(sum(blobs.map(({ length }) => length)));
+}
 
 /** A position in one output. */
 export class Follower {
@@ -148,6 +158,7 @@ export function followOutput(
     try {
       if (!(await hasMore())) return;
       while (page !== undefined) {
+        await laneOf(context.core).take(costUsOf(page));
         for await (const event of follower.eventsIn(page)) {
           if (stop.aborted) return;
           yield event;

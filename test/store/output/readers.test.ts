@@ -1,5 +1,6 @@
 /** Readers of an output: their errors, outages and recoveries, and what many or slow ones cost. */
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { memoryStore } from '../../../src/store.ts';
 import { readOutput } from '../../../src/primitives/output/rules.ts';
 import { outputRig, Page } from '../support/output-rig.ts';
 import { forever, numbers, rejects } from '../support/rig.ts';
@@ -70,6 +71,25 @@ it('shares one poll among readers, while a slow one reads nothing ahead', async 
   expect(run!.mock.calls.filter(([rule]) => rule === readOutput)).toHaveLength(101);
   expect(poll!.mock.calls.length).toBeLessThanOrEqual(6);
   expect((await slow.next()).value).toMatchObject({ value: 1 });
+});
+
+it('delivers to many readers over several turns of the event loop', async () => {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  const queue = store.queue('q');
+  void queue.work((_, { output }) => Promise.all(numbers(50).map(output.write)));
+  const id = await queue.push(0);
+  await queue.result(id);
+  const perTurn = [0];
+  const nextTurn = (): void => void perTurn.push(0);
+  const read = async (): Promise<void> => {
+    for await (const _ of queue.output(id)) {
+      if (perTurn[perTurn.length - 1]!++ === 0) setImmediate(nextTurn);
+    }
+  };
+  await Promise.all(numbers(200).map(read));
+  expect(perTurn.reduce((a, b) => a + b)).toBe(200 * 51);
+  expect(Math.max(...perTurn)).toBeLessThan(2_500);
 });
 
 it('outputSoFar() leaves out what is voided between two of its pages', async () => {
