@@ -1,7 +1,7 @@
 /** Readers of an output: their errors, outages and recoveries, and what many or slow ones cost. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { memoryStore } from '../../../src/store.ts';
 import { readOutput } from '../../../src/primitives/output/rules.ts';
+import { memoryStore } from '../../../src/store.ts';
 import { outputRig, Page } from '../support/output-rig.ts';
 import { forever, numbers, rejects } from '../support/rig.ts';
 
