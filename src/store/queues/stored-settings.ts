@@ -121,11 +121,11 @@ export class StoredSettings {
     if (settings.limitsIds || settings.hasOutput)
       await core.client.retry(limits, (attempt) => cluster.check(attempt));
     // Below that level, every limit frees ids anyway, and nothing has an output.
-    const limitsIds = (settings.limitsIds && cluster.has('kept-ids')) || undefined;
-    const hasOutput = (settings.hasOutput && cluster.has('output')) || undefined;
-    const known = { ...settings, limitsIds, hasOutput };
-    if (Object.values(known).some(Boolean))
-      await core.executor.run(configureQueue, { queue, settings: known }, limits);
+    const limitsIds = settings.limitsIds && cluster.has('kept-ids');
+    const hasOutput = settings.hasOutput && cluster.has('output');
+    const set = Object.entries({ ...settings, limitsIds, hasOutput }).filter(([, value]) => value);
+    if (set.length > 0)
+      await core.executor.run(configureQueue, { queue, settings: Object.fromEntries(set) }, limits);
   }
 }
 

@@ -331,6 +331,12 @@ it.each(['plain etcd', 'the previous level'])('fails clearly on %s', async (wher
   await rejects(t.other.queue('k', json(), { keepOutput: {} }).push(0), 'native-store-required');
 });
 
+it('takes pushes on plain etcd despite a format for its output', async () => {
+  const t = rig('optimistic', { output: text });
+  await t.queue.push(0);
+  expect(await t.queue.size()).toBe(1);
+});
+
 it('types chunks by their format', async () => {
   await using store = memoryStore();
   const flow = store.workflow('w', json<number>(), { output: json<string>() });
