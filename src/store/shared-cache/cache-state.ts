@@ -16,7 +16,7 @@ import { Loads } from './loads.ts';
 import { partSize, partsOf } from './parts.ts';
 import { Peers, valueBytesMax } from './peers.ts';
 import { type ReadLease, readLeaseOf } from './read-lease.ts';
-import { type Change, Writes } from './writes.ts';
+import { type Change, type Part, type Proofs, Writes } from './writes.ts';
 
 export interface CacheSettings {
   readonly bytesMax: number;
@@ -34,8 +34,8 @@ export interface Item extends Omit<Change, 'stamp'> {
 
 /** Values that are kept as unproven entries, until `end` gets the outcome of their writes. */
 interface Held {
-  readonly changes: readonly Change[];
-  end(proofs: readonly (string | undefined)[]): Promise<void>;
+  readonly changes: Part['changes'];
+  end(proofs: Proofs): Promise<void>;
 }
 
 /** With more reads than this waiting, a get would not end in time. */
@@ -161,23 +161,26 @@ export class CacheState {
   /** Keeps the values without waiting for the store, so that a pending write holds no memory beyond `bytesMax`. */
   async write(items: readonly Item[], limits: Limits): Promise<void> {
     const encodings: Promise<number>[] = [];
-    let previous: Promise<Held> | undefined;
-    const parts = partsOf(items, partSize).map((part) => {
-      const turn = previous?.then(() => nextSlice(this.#core.clock));
-      const held =
-        turn?.then(() => this.#hold(part, encodings, true)) ??
-        Promise.resolve(this.#hold(part, encodings, false));
-      previous = held;
-      return { held, weight: 1 + part[0]!.tags.length };
-    });
     const ended: Promise<void>[] = [];
-    const end = (at: number, proofs: readonly (string | undefined)[]): void => {
-      ended[at] ??= parts[at]!.held.then((held) => held.end(proofs));
-    };
+    let previous: Held | Promise<Held> | undefined;
+    const parts = partsOf(items, partSize).map((part, at): Part => {
+      const held =
+        previous === undefined
+          ? this.#hold(part, encodings, false)
+          : Promise.resolve(previous)
+              .then(() => nextSlice(this.#core.clock))
+              .then(() => this.#hold(part, encodings, true));
+      previous = held;
+      return {
+        changes: 'changes' in held ? held.changes : held.then(({ changes }) => changes),
+        size: part.reduce((sum, { tags }) => sum + 1 + tags.length, 0),
+        onEnd: endOnce(held, ended, at),
+      };
+    });
     try {
-      await this.#writes.set(parts, limits, end);
+      await this.#writes.set(parts, limits);
     } finally {
-      for (const at of parts.keys()) end(at, []);
+      for (const part of parts) part.onEnd([]);
       await Promise.all(ended);
     }
     await Promise.all(encodings);
@@ -202,21 +205,23 @@ export class CacheState {
     const { entries } = this;
     const outcome = Promise.withResolvers<void>();
     const replaced: (number | undefined)[] = [];
-    const changes = items.map((item): Change => {
+    const encodedBefore = encodings.length;
+    const each = items.map((item): Change | Promise<Change> => {
       const { key, aliases, tags, expiresAtMs, value } = item;
       const latest = entries.latest(key);
       const old = isLate && typeof latest?.proof !== 'string' ? undefined : latest?.stamp;
       replaced.push(old);
       if (old !== undefined) entries.retire(old);
       const keep = (bytes: Uint8Array): number => this.#keep(item, bytes, outcome.promise);
-      if (ArrayBuffer.isView(value)) return { key, aliases, tags, expiresAtMs, stamp: keep(value) };
+      const change = (stamp?: number): Change => ({ key, aliases, tags, expiresAtMs, stamp });
+      if (ArrayBuffer.isView(value)) return change(keep(value));
       encodings.push(value.then(keep));
-      return { key, aliases, tags, expiresAtMs, stamp: encodings.at(-1)!.catch(() => undefined) };
+      return encodings.at(-1)!.then(change, () => change());
     });
-    const end = async (proofs: readonly (string | undefined)[]): Promise<void> => {
+    const changes = encodings.length === encodedBefore ? (each as Change[]) : Promise.all(each);
+    const end = async (proofs: Proofs): Promise<void> => {
       if (proofs.length === 0) outcome.resolve();
-      const stamps = await Promise.all(changes.map(({ stamp }) => stamp));
-      for (const [at, stamp] of stamps.entries()) {
+      for (const [at, { stamp }] of (await changes).entries()) {
         const [entry, proof] = [entries.peek(stamp ?? 0), proofs[at]];
         if (entry !== undefined && proof !== undefined) entry.proof = proof;
         entries.drop(proof === undefined ? stamp : replaced[at]);
@@ -317,6 +322,13 @@ export class CacheState {
     const task = { action: 'read a shared cache', fields: { name: this.name } };
     if (!hasCode(error, 'closing')) this.#core.client.report(task, error);
   }
+}
+
+/** Made apart from the part's items, so that a write that stays queued does not keep their values. */
+function endOnce(held: Held | Promise<Held>, ended: Promise<void>[], at: number): Part['onEnd'] {
+  return (proofs) => {
+    ended[at] ??= 'end' in held ? held.end(proofs) : held.then(({ end }) => end(proofs));
+  };
 }
 
 const isLasting = (error: unknown): boolean => !isTransient(error);

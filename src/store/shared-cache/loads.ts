@@ -14,7 +14,7 @@ import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import type { Counters, Windows } from './counters.ts';
 import type { Entries, Entry } from './entries.ts';
-import { pendingWritesMax, ttlOf } from './writes.ts';
+import { pendingWritesMin, ttlOf } from './writes.ts';
 
 export interface LoadsInit {
   readonly core: Core;
@@ -112,7 +112,7 @@ export class Loads {
   async #ticket({ key, tags }: Call<unknown>, seen: number): Promise<Ticket | undefined> {
     const { counters, windows } = this.#init;
     const isUsable = (stamp: number): boolean => (counters.arePerKey ? stamp !== 0 : stamp < 0);
-    if (windows.writes.waiting >= pendingWritesMax) return undefined;
+    if (windows.writes.waiting >= pendingWritesMin) return undefined;
     if (!isUsable(seen)) await this.#claims.getOrInsertComputed(key, () => this.#claim(key));
     const { count } = counters;
     const [[stamp], proof] = await Promise.all([

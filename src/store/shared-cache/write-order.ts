@@ -38,14 +38,17 @@ export class WriteOrder {
   }
 
   /** Sends a write after all earlier ones, and settles like it. Later writes wait for `prepare`, but not for `send`. */
-  async inTurn(prepare: () => Promise<unknown>, send: () => Promise<unknown>): Promise<void> {
+  async inTurn<Result>(
+    prepare: () => Promise<unknown>,
+    send: () => Promise<Result>,
+  ): Promise<Result> {
     if (this.#inFlight > 0) this.#linger();
     const sent = this.#turn.then(prepare).then(() => {
       this.#inFlight++;
       return { outcome: send().finally(() => this.#inFlight--) };
     });
     this.#turn = sent.then(ignore, ignore);
-    await (await sent).outcome;
+    return (await sent).outcome;
   }
 
   noteTagRead(read: Promise<unknown>): void {

@@ -14,12 +14,14 @@ import type { Layout } from './layout.ts';
 import { partSize, partsOf } from './parts.ts';
 import { WriteOrder } from './write-order.ts';
 
-/** Each tag of a value counts as one more, and a part of a batch like its first value. */
-export const pendingWritesMax = 10_000;
+/** The limit of pending writes, unless `pendingBytesMax` affords more. */
+export const pendingWritesMin = 10_000;
+/** A waiting write takes about a quarter of this. */
+const allowancePerWrite = 2 ** 13;
+/** This many entries and tags of one call count as one write. */
+const itemsPerWrite = 10;
 /** Each clear in a full store takes from the margin that lets queues finish their work. */
 const fullPauseMs = 100;
-/** Of one batch. */
-const partsInFlight = 2;
 const lastingFailures = ['access-denied', 'native-store-required', 'closing'] as const;
 const isLasting = (error: unknown): boolean => lastingFailures.some((code) => hasCode(error, code));
 const ignore = (): void => {};
@@ -30,22 +32,30 @@ export interface Change {
   readonly tags: readonly string[];
   readonly expiresAtMs: number;
   /** 0 deletes the key, and undefined writes nothing. */
-  readonly stamp: number | Promise<number | undefined>;
+  readonly stamp: number | undefined;
 }
 
-interface Part {
-  readonly held: Promise<{ readonly changes: readonly Change[] }>;
-  readonly weight: number;
+/** Up to `partSize` changes of one call. */
+export interface Part {
+  readonly changes: Change[] | Promise<Change[]>;
+  /** The number of its changes and their tags. */
+  readonly size: number;
+  onEnd(proofs: Proofs): void;
 }
 
-/** Gets the proofs of a part's values; undefined for one that was not stored. */
-type OnEnd = (part: number, proofs: readonly (string | undefined)[]) => void;
+/** Undefined for a value that was not stored. */
+export type Proofs = readonly (string | undefined)[];
 
-interface Write {
-  readonly weight: number;
+/** The changes of consecutive calls, which leave together. */
+interface Group {
+  readonly changes: Change[];
+  readonly proofs: Promise<Proofs>;
+}
+
+interface Write<Result> {
   /** What must end before it is sent. Later writes wait too. */
   prepare(): Promise<unknown>;
-  send(): Promise<unknown>;
+  send(): Promise<Result>;
 }
 
 export interface WritesInit {
@@ -58,8 +68,13 @@ export interface WritesInit {
 
 export class Writes {
   readonly #init: WritesInit;
+  readonly #pendingMax: number;
   #pending = 0;
   readonly #order: WriteOrder;
+  /** The latest write, if further changes can still join it. */
+  #unsentGroup: Group | undefined;
+  #changesInFlight = 0;
+  #onChangesEnded: () => void = ignore;
   /** The clear that callers can still join. */
   #unsentClear: Promise<unknown> | undefined;
   /** Resolves when the previous clear has ended, and a full store has had its pause. */
@@ -70,34 +85,21 @@ export class Writes {
   constructor(init: WritesInit) {
     this.#init = init;
     this.#order = new WriteOrder(init.core);
+    const affordable = Math.floor(init.core.pendingBytes.max / allowancePerWrite);
+    this.#pendingMax = Math.max(pendingWritesMin, affordable);
   }
 
   /** The parts take their places among the writes at once, and `limits` applies to each. */
-  async set(parts: readonly Part[], limits: Limits, onEnd: OnEnd): Promise<void> {
-    const sent: Promise<unknown>[] = [];
-    const writes = parts.map(({ held, weight }, at): Write => {
-      let changes: readonly Change[];
-      let stamps: (number | undefined)[];
-      const prepare = async (): Promise<void> => {
-        ({ changes } = await held);
-        stamps = await Promise.all(changes.map(({ stamp }) => stamp));
-        await sent[at - partsInFlight];
-        await this.#order.invalidations;
-      };
-      const send = (): Promise<void> => {
-        const outcome = this.#send(changes, stamps).then((proofs) => onEnd(at, proofs));
-        sent[at] = outcome.catch(ignore);
-        return outcome;
-      };
-      return { weight, prepare, send };
-    });
-    await this.#enqueue(writes, limits);
+  set(parts: readonly Part[], limits: Limits): Promise<void> {
+    return this.#enqueue(limits, () =>
+      parts.map((part) => this.#counted(part.size, this.#join(part.changes).then(part.onEnd))),
+    );
   }
 
   invalidate(tags: readonly string[], stamp: number, limits: Limits): Promise<void> {
     const { counters, layout } = this.#init;
     let previous: Promise<unknown> | undefined;
-    const writes = partsOf(tags, partSize).map((part): Write => {
+    const start = (part: readonly string[]): Promise<unknown> => {
       const write = async (): Promise<void> => {
         const { count } = counters;
         const [versions, ...areWritten] = await Promise.all([
@@ -106,61 +108,92 @@ export class Writes {
         ]);
         if (versions === undefined || areWritten.includes(false)) await this.#clearSoon();
       };
-      const { prepare, send } = this.#invalidation(write);
-      return {
-        weight: 1,
-        prepare: () => Promise.allSettled([previous]).then(prepare),
-        send: () => (previous = send()),
-      };
-    });
-    return this.#enqueue(writes, limits);
+      previous = this.#invalidate(write, previous);
+      return this.#counted(part.length, previous);
+    };
+    return this.#enqueue(limits, () => partsOf(tags, partSize).map(start));
   }
 
   clear(limits: Limits): Promise<void> {
-    return this.#enqueue([this.#invalidation(() => this.#init.counters.rewriteHead())], limits);
+    const write = () => this.#init.counters.rewriteHead();
+    return this.#enqueue(limits, () => [this.#counted(1, this.#invalidate(write))]);
   }
 
-  /** @returns the proof of each value that was stored */
-  async #send(changes: readonly Change[], stamps: readonly (number | undefined)[]) {
+  /** Changes that are still being encoded go alone, so that they hold up no earlier call. */
+  #join(changes: Part['changes']): Promise<Proofs> {
+    if (!Array.isArray(changes)) return this.#set(changes);
+    let group = this.#unsentGroup;
+    if (group === undefined || group.changes.length + changes.length > partSize) {
+      const joined: Change[] = [];
+      group = this.#unsentGroup = { changes: joined, proofs: this.#set(joined) };
+    }
+    const end = group.changes.push(...changes);
+    return group.proofs.then((proofs) => proofs.slice(end - changes.length, end));
+  }
+
+  #set(given: Part['changes']): Promise<Proofs> {
+    let changes: readonly Change[];
+    const close = (): void => {
+      if (this.#unsentGroup?.changes === given) this.#unsentGroup = undefined;
+    };
+    const prepare = async (): Promise<void> => {
+      changes = await given;
+      while (this.#changesInFlight > partSize)
+        await new Promise<void>((resolve) => (this.#onChangesEnded = resolve));
+      await this.#order.invalidations;
+    };
+    const send = (): Promise<Proofs> => {
+      close();
+      this.#changesInFlight += changes.length;
+      return this.#send(changes).finally(() => {
+        this.#changesInFlight -= changes.length;
+        this.#onChangesEnded();
+      });
+    };
+    return this.#run({ prepare, send }).finally(close);
+  }
+
+  async #send(changes: readonly Change[]): Promise<Proofs> {
     const { core, counters } = this.#init;
     const { count, era } = counters;
     const nowMs = core.clock.wallMs();
-    const written = changes.map(({ key, aliases, expiresAtMs }, at) => {
-      const [stamp, ttlMs] = [stamps[at], ttlOf(expiresAtMs, nowMs)];
-      return stamp === undefined
+    const written = changes.map(({ key, aliases, expiresAtMs, stamp }) =>
+      stamp === undefined
         ? undefined
-        : counters.writeKey({ key, aliases, stamp, ttlMs }, count);
-    });
-    const read = Promise.all(changes.map(({ tags }) => counters.versionsOf(tags, count)));
-    this.#order.noteTagRead(read);
-    const [outcomes, versions] = await Promise.all([Promise.all(written), read]);
-    if (versions.includes(undefined) || outcomes.includes('stale')) await this.#clearSoon();
-    else if (outcomes.includes('full')) this.#reportFull();
-    return versions.map((each, at) =>
-      outcomes[at] === 'done' ? each && `${era} ${each}` : undefined,
+        : counters.writeKey({ key, aliases, stamp, ttlMs: ttlOf(expiresAtMs, nowMs) }, count),
     );
+    const byTags = new Map<string, Promise<string | undefined>>();
+    const proofOf = ({ tags }: Change) =>
+      byTags.getOrInsertComputed(JSON.stringify(tags), () =>
+        counters.versionsOf(tags, count).then((versions) => versions && `${era} ${versions}`),
+      );
+    const read = Promise.all(changes.map(proofOf));
+    this.#order.noteTagRead(read);
+    const [outcomes, proofs] = await Promise.all([Promise.all(written), read]);
+    if (proofs.includes(undefined) || outcomes.includes('stale')) await this.#clearSoon();
+    else if (outcomes.includes('full')) this.#reportFull();
+    return proofs.map((proof, at) => (outcomes[at] === 'done' ? proof : undefined));
   }
 
-  #invalidation(write: () => Promise<unknown>): Write {
-    return {
-      weight: 1,
-      prepare: () => this.#order.tagReads,
+  /** @param earlier what must end first */
+  #invalidate(write: () => Promise<unknown>, earlier?: Promise<unknown>): Promise<unknown> {
+    return this.#run({
+      prepare: () => Promise.allSettled([earlier]).then(() => this.#order.tagReads),
       send: () => this.#order.noteInvalidation(write()),
-    };
+    });
   }
 
-  async #enqueue(writes: readonly Write[], { signal, timeoutMs }: Limits): Promise<void> {
+  /** @param start gives the call's parts their places, and returns their outcomes */
+  async #enqueue({ signal, timeoutMs }: Limits, start: () => Promise<unknown>[]): Promise<void> {
     const { client } = this.#init.core;
-    if (this.#pending >= pendingWritesMax) return this.#rejectOverload();
+    if (this.#pending >= this.#pendingMax) return this.#rejectOverload();
     const limits = { signal, timeoutMs: timeoutMs ?? client.timeoutMs };
     let deadline = new Deadline(client, limits);
     const isSent = deadline.over === undefined;
     try {
       if (!isSent) await deadline.fail();
-      const outcomes = writes.map((write) => this.#run(write));
       // The first failure ends the wait, and `#run` makes up for each.
-      for (const outcome of outcomes) outcome.catch(ignore);
-      for (const [at, outcome] of outcomes.entries()) {
+      for (const [at, outcome] of start().entries()) {
         if (at > 0) deadline = new Deadline(client, limits);
         await deadline.for(outcome);
         deadline.end();
@@ -173,20 +206,27 @@ export class Writes {
     }
   }
 
-  async #run({ weight, prepare, send }: Write): Promise<void> {
+  /** Counts a part as pending until it has ended, even if its caller has stopped waiting. */
+  #counted(size: number, outcome: Promise<unknown>): Promise<unknown> {
+    const weight = Math.ceil(size / itemsPerWrite);
+    const release = (): number => (this.#pending -= weight);
+    this.#pending += weight;
+    outcome.then(release, release);
+    return outcome;
+  }
+
+  async #run<Result>({ prepare, send }: Write<Result>): Promise<Result> {
     const { open, counters } = this.#init;
     const prepareAll = () =>
       open()
         .then(() => counters.create())
         .then(prepare);
-    this.#pending += weight;
+    this.#unsentGroup = undefined;
     try {
-      await this.#order.inTurn(prepareAll, send);
+      return await this.#order.inTurn(prepareAll, send);
     } catch (error) {
       if (!isLasting(error)) this.#clearLater();
       throw error;
-    } finally {
-      this.#pending -= weight;
     }
   }
 
@@ -195,7 +235,7 @@ export class Writes {
     const { core, name } = this.#init;
     this.#clearLater();
     await endOfTurn(core.clock);
-    const text = `the shared cache ${JSON.stringify(name)} has ${pendingWritesMax} pending writes: await earlier calls before you make more`;
+    const text = `the shared cache ${JSON.stringify(name)} has ${this.#pendingMax} pending writes: await earlier calls before you make more, or raise pendingBytesMax`;
     throw new QuorateError('store-overloaded', text);
   }
 

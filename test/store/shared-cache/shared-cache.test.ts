@@ -6,7 +6,7 @@ import { KeyvStorage } from '../../../src/keyv.ts';
 import { deleteRange } from '../../../src/primitives/keys.ts';
 import { linkOf } from '../../../src/store/channels/link.ts';
 import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
-import { pendingWritesMax } from '../../../src/store/shared-cache/writes.ts';
+import { pendingWritesMin } from '../../../src/store/shared-cache/writes.ts';
 import { bytes, json, memoryStore, type Store, text } from '../../../src/store.ts';
 import { failing, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
@@ -237,15 +237,28 @@ describe('limits', () => {
     const t = caches({}, rig('native', {}, { pendingBytesMax: 2 ** 21 }));
     await t.here.set('old', '1');
     const sets = Promise.allSettled(
-      numbers(pendingWritesMax).map((key) => t.here.set(`${key}`, '')),
+      numbers(pendingWritesMin).map((key) => t.here.set(`${key}`, '')),
     );
     const gets = Promise.all(numbers(3_000).map(() => t.here.get('none')));
     await rejects(t.here.delete('old'), 'store-overloaded', 'pending writes');
     await Promise.all(numbers(500).map((value) => t.queue.push(value)));
-    expect(t.counters().length).toBeLessThan(pendingWritesMax / 2);
+    expect(t.counters().length).toBeLessThan(pendingWritesMin / 2);
     expect((await sets).filter(({ status }) => status === 'rejected')).toEqual([]);
     await gets;
     expect(await t.there.get('old')).toBeUndefined();
+  });
+
+  it('accept a burst of single writes in order, and keep the other values', async () => {
+    const { here, there } = caches();
+    await here.set('old', '1');
+    const writes = numbers(pendingWritesMin + 2).map((at) =>
+      at === 5_100
+        ? here.invalidate({ tags: ['x'] })
+        : here.set(`${at < 5_000 ? at % 7 : at}`, `${at}`, { tags: at > 5_000 ? ['x'] : [] }),
+    );
+    await Promise.all(writes);
+    const found = await there.getMany(['old', '1', '5099', '5101', '10001']);
+    expect(found).toEqual(['1', '4999', undefined, '5101', '10001']);
   });
 
   it("answer many large fetches at once, and drop no other channel's message", async () => {
