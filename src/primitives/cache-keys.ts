@@ -83,9 +83,11 @@ export const setCacheKey = rule({
     const table = new Table(records, cacheOf(slot));
     if (!view.isFull) table.add(nameOf(slot), id, stamp, ttlMs && nowMs + ttlMs);
     // A full store gets its space back at the rate of the writes.
-    for (let left = freedPerWrite; left > 0; left--)
-      if (!view.isFull && table.size <= countersMax) table.freeExpired(nowMs - lingerMs);
-      else if (!table.freeExpired(nowMs)) table.freeOldest();
+    for (let left = freedPerWrite; left > 0; left--) {
+      if (view.isFull || table.size > countersMax) {
+        if (!table.freeExpired(nowMs)) table.freeOldest();
+      } else if (!table.freeExpired(nowMs - lingerMs)) break;
+    }
     return view.isFull ? 'full' : 'done';
   },
 });
@@ -145,20 +147,20 @@ class Table {
   }
 
   add(slot: string, id: string, stamp: number, expiresMs: number): void {
-    const first = this.#countersIn(slot).at(-slotCountersMax);
+    const record = this.#root + slot;
+    const first = this.#countersIn(record).at(-slotCountersMax);
     if (first !== undefined) this.remove(slot, (counter) => counter === first);
-    const order = this.#totals[1] + 1;
-    this.#records.set(this.#root, [this.size + 1, order]);
-    this.#records.set(this.#root + slot, [
-      ...this.#countersIn(slot),
-      [id, stamp, order, expiresMs],
-    ]);
+    const [size, lastOrder] = this.#totals;
+    const order = lastOrder + 1;
+    this.#records.set(this.#root, [size + 1, order]);
+    this.#records.set(record, [...this.#countersIn(record), [id, stamp, order, expiresMs]]);
     this.#byAge.add(sortable(order) + slot);
     if (expiresMs > 0) this.#byExpiry.add(sortable(expiresMs) + sortable(order) + slot);
   }
 
   remove(slot: string, isRemoved: (counter: Counter) => boolean): void {
-    const counters = this.#countersIn(slot);
+    const record = this.#root + slot;
+    const counters = this.#countersIn(record);
     const removed = counters.filter(isRemoved);
     if (removed.length === 0) return;
     for (const [, , order, expiresMs] of removed) {
@@ -166,9 +168,10 @@ class Table {
       if (expiresMs > 0) this.#byExpiry.delete(sortable(expiresMs) + sortable(order) + slot);
     }
     const kept = counters.filter((counter) => !removed.includes(counter));
-    const size = this.size - removed.length;
-    this.#records.set(this.#root + slot, kept.length > 0 ? kept : undefined);
-    this.#records.set(this.#root, size > 0 ? [size, this.#totals[1]] : undefined);
+    const [size, lastOrder] = this.#totals;
+    const left = size - removed.length;
+    this.#records.set(record, kept.length > 0 ? kept : undefined);
+    this.#records.set(this.#root, left > 0 ? [left, lastOrder] : undefined);
   }
 
   /** Frees one counter that had expired by that time, and returns whether there was one. */
@@ -189,7 +192,7 @@ class Table {
     this.remove(place.slice(sortableLength), (counter) => counter[2] === order);
   }
 
-  #countersIn(slot: string): readonly Counter[] {
-    return this.#records.get(this.#root + slot) ?? [];
+  #countersIn(record: ByteString): readonly Counter[] {
+    return this.#records.get(record) ?? [];
   }
 }

@@ -39,8 +39,9 @@ export class CachedKeyv {
     this.#call = call;
   }
 
-  async get(key: CachedKey): Promise<unknown> {
-    return ifOwn(key, await this.#cache.get(this.#nameOf(key)))?.value;
+  /** Pass the result to `ifOwn()`. Doing that here would cost each hit another promise. */
+  find(key: CachedKey): Promise<Stored | undefined> {
+    return this.#cache.get(this.#nameOf(key));
   }
 
   async getMany(keys: readonly CachedKey[]): Promise<unknown[]> {
@@ -99,7 +100,7 @@ export class CachedKeyv {
   }
 }
 
-function ifOwn({ namespace }: CachedKey, stored: Stored | undefined): Stored | undefined {
+export function ifOwn({ namespace }: CachedKey, stored: Stored | undefined): Stored | undefined {
   const isOwn = stored?.namespace === undefined || stored.namespace === (namespace ?? null);
   return isOwn ? stored : undefined;
 }

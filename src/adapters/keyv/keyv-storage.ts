@@ -6,7 +6,7 @@ import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
 import { TtlMap } from '../ttl-map.ts';
-import { type CachedKey, CachedKeyv } from './cached-keyv.ts';
+import { type CachedKey, CachedKeyv, ifOwn } from './cached-keyv.ts';
 import { beginningOf, placeOf, unprefixedMark } from './names.ts';
 import { Namespaces } from './namespaces.ts';
 
@@ -32,8 +32,8 @@ export interface KeyvEntry {
 }
 
 /**
- * A storage adapter for Keyv 5 and later. Create one for each Keyv instance: with Keyv 5, `clear()`
- * affects the namespace that was assigned last.
+ * A storage adapter for Keyv 5 and later. Create one for each namespace, because Keyv assigns its
+ * namespace to the adapter.
  *
  * @example
  * ```ts
@@ -52,7 +52,7 @@ export class KeyvStorage {
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
   readonly #cached: CachedKeyv | undefined;
-  readonly #namespaces = new Namespaces();
+  readonly #namespaces: Namespaces;
   #isAttached = false;
   #capabilities: 'unread' | 'read' | 'attached' = 'unread';
 
@@ -61,6 +61,7 @@ export class KeyvStorage {
     options = readOptions(options, { cache: true, prefix: 'text', timeoutMs: 'number' });
     const { cache, prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
+    this.#namespaces = new Namespaces(store.core.logger);
     if (cache === undefined) return;
     this.#cached = new CachedKeyv(cache, prefix, callOptionsOf(options));
     // Otherwise Keyv 6 would clear a namespace by iterating.
@@ -80,14 +81,18 @@ export class KeyvStorage {
   /** Required by Keyv. No events are emitted: an error rejects the call that caused it. */
   on(): this {
     this.#isAttached = true;
-    this.#namespaces.attach(this.#capabilities === 'read');
+    if (this.#cached) this.#namespaces.attach(this.#capabilities === 'read');
+    else this.#ofKeyv5.attach(false);
     if (this.#capabilities === 'read') this.#capabilities = 'attached';
     return this;
   }
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    if (this.#cached) return (await this.#cached.get(this.#cachedKey(key))) as Value | undefined;
+    if (this.#cached) {
+      const cachedKey = this.#cachedKey(key);
+      return ifOwn(cachedKey, await this.#cached.find(cachedKey))?.value as Value | undefined;
+    }
     const [place, ...older] = this.#placesOf(key);
     // For a namespace with a colon, first read the key that release 0.3 used. `set()` deletes it,
     // so if it exists, an instance still on 0.3 wrote it later, during a rollout.
@@ -161,6 +166,7 @@ export class KeyvStorage {
   async clear(): Promise<void> {
     const { namespace } = this;
     if (this.#cached) return this.#cached.clear(this.#namespaces.all);
+    this.#ofKeyv5.requireOne();
     const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
     await this.#values.clear(beginning);
     if (legacy === beginning) return;
@@ -194,6 +200,12 @@ export class KeyvStorage {
     return this.#isAttached && !Object.hasOwn(this, 'namespace');
   }
 
+  /** Without `cache`, `namespace` can have no setter, because Keyv 6 would then name its keys differently. */
+  get #ofKeyv5(): Namespaces {
+    if (Object.hasOwn(this, 'namespace')) this.#namespaces.assign(this.namespace);
+    return this.#namespaces;
+  }
+
   #cachedKey(key: string): CachedKey {
     return this.#namespaces.keyOf(String(key));
   }
@@ -204,6 +216,8 @@ export class KeyvStorage {
    * `useKeyPrefix: false` the adapter adds the namespace, which release 0.2 did not.
    */
   #placesOf(key: string): [place: string, ...older: string[]] {
+    // It rejects a key that several instances would share.
+    this.#ofKeyv5.keyOf(String(key));
     if (this.namespace === undefined) return [key];
     const legacy = beginningOf(this.namespace);
     const rest = String(key).startsWith(legacy) ? key.slice(legacy.length) : unprefixedMark + key;

@@ -1,64 +1,81 @@
 /**
- * The namespaces of the Keyv instances that use one adapter on a shared cache. Keyv assigns its namespace to the
- * adapter, so a second instance overwrites the first one's. Keyv 5 also puts it in each key, and Keyv 6 does not.
+ * The namespaces of the Keyv instances that use one adapter. Each instance calls `on()` and then assigns its
+ * namespace, which overwrites that of the one before. No later call says which instance made it, except that
+ * Keyv 5 puts the namespace in each key. So a call that may be of several namespaces is rejected.
  */
 import { QuorateError } from '../../base/errors.ts';
+import { type WarningLogger, warnOnce } from '../../base/warnings.ts';
 import type { CachedKey } from './cached-keyv.ts';
 import { beginningOf } from './names.ts';
 
+type Namespace = string | undefined;
+
 export class Namespaces {
   /** The latest assignment. */
-  current: string | undefined;
+  current: Namespace;
+  readonly #logger: WarningLogger | undefined;
   #isKeyv6 = false;
+  /** What the application assigned before the first instance. Keyv 6 takes it if it has none of its own. */
+  #preset: Namespace;
+  /** That of the latest instance. Absent until there is one. */
+  #latest: { namespace: Namespace } | undefined;
+  /** Those of the instances before it. */
+  readonly #earlier = new Set<Namespace>();
   #isAttached = false;
-  /** Those of the instances before the latest one. */
-  readonly #earlier = new Set<string | undefined>();
-  /** That of the latest instance. Null if there is none. */
-  #latest: string | undefined | null = null;
 
-  /** Those of all instances. */
-  get all(): (string | undefined)[] {
-    return [...new Set(this.#earlier).add(this.#latest ?? this.current)];
+  constructor(logger: WarningLogger | undefined) {
+    this.#logger = logger;
   }
 
-  /** An instance takes the adapter, or a listener is added to it. */
+  /** Those of all instances. */
+  get all(): Namespace[] {
+    return [...new Set(this.#earlier).add(this.#latest?.namespace ?? this.current)];
+  }
+
+  /** Call it for `on()`: an instance takes the adapter, or the application adds a listener. */
   attach(isKeyv6: boolean): void {
-    if (this.#isKeyv6 && !isKeyv6) return;
-    // The application may also have assigned a namespace itself, before any instance.
-    if (this.#latest !== null && this.#isAttached) this.#earlier.add(this.#latest);
+    const isListener = this.#isKeyv6 && !isKeyv6;
+    if (isListener) return;
+    if (this.#latest === undefined) this.#preset = this.current;
+    else this.#earlier.add(this.#latest.namespace);
+    // Keyv 5 always assigns next, but Keyv 6 only if it has a namespace.
+    this.#latest = isKeyv6 ? { namespace: this.#preset } : undefined;
     this.#isAttached = true;
-    // Keyv 6 assigns nothing if it has no namespace.
-    this.#latest = isKeyv6 ? undefined : null;
-    if (isKeyv6 && this.#earlier.size === 0) this.#latest = this.current;
     this.#isKeyv6 = isKeyv6;
   }
 
   /** @throws QuorateError `invalid-config` */
-  assign(namespace: string | undefined): void {
-    if (this.#isKeyv6 && this.#earlier.size > 0 && !this.#earlier.has(namespace)) {
-      this.#latest = this.current;
-      throw sharedAdapter();
-    }
-    this.current = namespace;
-    this.#latest = namespace;
+  assign(namespace: Namespace): void {
+    const isRejected = this.#isKeyv6 && this.#earlier.size > 0 && !this.#earlier.has(namespace);
+    if (!isRejected) this.current = namespace;
+    if (this.#isAttached) this.#latest = { namespace: this.current };
+    if (isRejected) throw this.#sharedAdapter();
   }
 
   /** @throws QuorateError `invalid-config` if the key may be of several namespaces */
   keyOf(key: string): CachedKey {
     const namespace = this.current;
     if (this.#isKeyv6) {
-      if (this.#latest !== namespace) throw sharedAdapter();
+      if (this.#latest?.namespace !== namespace) throw this.#sharedAdapter();
       return { key: beginningOf(namespace) + key, namespace };
     }
     if (this.#earlier.size === 0) return { key, namespace };
     const { all } = this;
     const owners = all.filter((each) => all.length === 1 || key.startsWith(beginningOf(each)));
-    if (owners.length !== 1) throw sharedAdapter();
+    if (owners.length !== 1) throw this.#sharedAdapter();
     return { key, namespace: owners[0] };
   }
-}
 
-function sharedAdapter(): QuorateError {
-  const text = 'Keyv instances with different namespaces share a KeyvStorage: create one for each';
-  return new QuorateError('invalid-config', text);
+  /** @throws QuorateError `invalid-config` if there are several */
+  requireOne(): void {
+    if (this.all.length > 1) throw this.#sharedAdapter();
+  }
+
+  /** Also logs it, because Keyv 5 hides an adapter's errors by default. */
+  #sharedAdapter(): QuorateError {
+    const text =
+      'Keyv instances with different namespaces share a KeyvStorage: create one for each';
+    warnOnce(text, this.#logger);
+    return new QuorateError('invalid-config', text);
+  }
 }

@@ -105,6 +105,28 @@ it('Keyv 5 instances that share an adapter keep their names, and miss no clear()
   await rejects(store.get('7'), 'invalid-config', 'create one for each');
 });
 
+it('Keyv 6 instances share the namespace that the application gave their adapter', async () => {
+  const { six, storage } = keyvs();
+  const store = Object.assign(storage(), { namespace: 'users' });
+  const [one, other] = [six({ store }), six({ store })];
+  await one.set('7', 'user');
+  expect(await other.get('7')).toBe('user');
+});
+
+it("Keyv 5 instances that share an adapter without a cache cannot touch each other's keys", async () => {
+  const { five, store: backing } = keyvs();
+  const store = new KeyvStorage(backing);
+  const [users, orders] = [
+    five({ store, namespace: 'users' }),
+    five({ store, namespace: 'orders' }),
+  ];
+  await Promise.all([users.set('7', 'user'), orders.set('7', 'order')]);
+  await rejects(users.clear(), 'invalid-config', 'create one for each');
+  const unprefixed = five({ store, namespace: 'orders', useKeyPrefix: false });
+  await rejects(unprefixed.set('7', 'other'), 'invalid-config');
+  expect([await users.get('7'), await orders.get('7')]).toEqual(['user', 'order']);
+});
+
 it.each(['a cache', 'keys'])('a TTL may be numeric text, on %s', async (kind) => {
   const { five, store, pass } = keyvs();
   const keyv = five(kind === 'keys' ? { store: new KeyvStorage(store) } : {});
