@@ -47,8 +47,7 @@ const noValue = new Uint8Array();
 
 /** @param earlier what must end first. The delete keeps its place among the writes meanwhile. */
 export function deletion(key: string, earlier?: Promise<unknown>): Item {
-  const value = earlier?.then(() => noValue) ?? noValue;
-  return { key, tags: noTags, expiresAtMs: Number.NEGATIVE_INFINITY, value };
+  return { key, tags: noTags, expiresAtMs: Number.NEGATIVE_INFINITY, value: noValue, earlier };
 }
 
 export class CacheState {
@@ -207,13 +206,20 @@ export class CacheState {
     const replaced: (number | undefined)[] = [];
     const encodedBefore = encodings.length;
     const each = items.map((item): Change | Promise<Change> => {
-      const { key, aliases, tags, expiresAtMs, value } = item;
+      const { key, aliases, tags, expiresAtMs, earlier, value } = item;
       const latest = entries.latest(key);
       const old = isLate && typeof latest?.proof !== 'string' ? undefined : latest?.stamp;
       replaced.push(old);
       if (old !== undefined) entries.retire(old);
       const keep = (bytes: Uint8Array): number => this.#keep(item, bytes, outcome.promise);
-      const change = (stamp?: number): Change => ({ key, aliases, tags, expiresAtMs, stamp });
+      const change = (stamp?: number): Change => ({
+        key,
+        aliases,
+        tags,
+        expiresAtMs,
+        earlier,
+        stamp,
+      });
       if (ArrayBuffer.isView(value)) return change(keep(value));
       encodings.push(value.then(keep));
       return encodings.at(-1)!.then(change, () => change());

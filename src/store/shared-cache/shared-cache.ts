@@ -68,6 +68,7 @@ export interface SharedCacheEntry<Value> {
   readonly tags?: readonly string[] | undefined;
 }
 
+const ignore = (): void => {};
 const optionNames: NamesOf<SharedCacheOptions> = {
   bytesMax: 'number',
   waitMs: 'number',
@@ -248,7 +249,8 @@ export class SharedCache<Value, Given = Value> {
   async take(keys: readonly string[], options: CallOptions): Promise<(Value | undefined)[]> {
     if (this.#core.guard.isInCommand) return this.#core.guard.dropCall();
     const found = this.getMany(keys);
-    const items = keys.map((key) => ({ ...deletion(key, found), aliases: this.#aliasesOf?.(key) }));
+    const read = found.then(ignore, ignore);
+    const items = keys.map((key) => ({ ...deletion(key, read), aliases: this.#aliasesOf?.(key) }));
     await this.#state.write(items, options);
     return found;
   }

@@ -33,6 +33,8 @@ export interface Change {
   readonly expiresAtMs: number;
   /** 0 deletes the key, and undefined writes nothing. */
   readonly stamp: number | undefined;
+  /** A read that must end first. It neither rejects nor takes long, so the change can join a group. */
+  readonly earlier?: Promise<unknown> | undefined;
 }
 
 /** Up to `partSize` changes of one call. */
@@ -140,10 +142,12 @@ export class Writes {
       changes = await given;
       while (this.#changesInFlight > partSize)
         await new Promise<void>((resolve) => (this.#onChangesEnded = resolve));
+      // Further changes can join meanwhile.
       await this.#order.invalidations;
+      close();
+      for (const { earlier } of changes) if (earlier !== undefined) await earlier;
     };
     const send = (): Promise<Proofs> => {
-      close();
       this.#changesInFlight += changes.length;
       return this.#send(changes).finally(() => {
         this.#changesInFlight -= changes.length;

@@ -140,10 +140,11 @@ describe('calls', () => {
 
   it('fail clearly on plain etcd', async () => {
     const { here } = caches({}, rig('optimistic'));
-    for (const call of [here.get('a'), here.set('a', '1'), here.clear()].map((each) =>
-      rejects(each, 'native-store-required', 'a shared cache'),
-    ))
-      await call;
+    const loaded = here.getOrSet('a', () => '1');
+    const calls = [here.get('a'), here.set('a', '1'), here.clear(), loaded, here.take(['a'], {})];
+    await Promise.all(
+      calls.map((each) => rejects(each, 'native-store-required', 'a shared cache')),
+    );
   });
 });
 
