@@ -171,7 +171,7 @@ export class CacheState {
               .then(() => this.#hold(part, encodings, true));
       previous = held;
       return {
-        changes: 'changes' in held ? held.changes : held.then(({ changes }) => changes),
+        changes: held instanceof Promise ? held.then(({ changes }) => changes) : held.changes,
         size: part.reduce((sum, { tags }) => sum + 1 + tags.length, 0),
         onEnd: endOnce(held, ended, at),
       };
@@ -333,7 +333,7 @@ export class CacheState {
 /** Made apart from the part's items, so that a write that stays queued does not keep their values. */
 function endOnce(held: Held | Promise<Held>, ended: Promise<void>[], at: number): Part['onEnd'] {
   return (proofs) => {
-    ended[at] ??= 'end' in held ? held.end(proofs) : held.then(({ end }) => end(proofs));
+    ended[at] ??= held instanceof Promise ? held.then(({ end }) => end(proofs)) : held.end(proofs);
   };
 }
 
