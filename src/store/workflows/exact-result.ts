@@ -13,13 +13,18 @@ import { findLoss } from '../keys/json-losses.ts';
 /** `Buffer` is missing in browsers. */
 const globals: Record<string, { from(items: unknown): unknown } | undefined> = Object(globalThis);
 
-/** The JSON that is stored beside the exact form. A bigint is a string in it. @throws for a cycle */
+/**
+ * The JSON that is stored beside the exact form. A bigint is a string in it.
+ * @throws for a cycle, a function or a symbol
+ */
 export function plainText(result: unknown): string {
   try {
     return jsonText(result);
-  } catch {
+  } catch (error) {
     // Only now, because a replacer makes every result slower.
-    return JSON.stringify(result, (_, value) => (typeof value === 'bigint' ? `${value}` : value));
+    const text = JSON.stringify(result, (_, item) => (typeof item === 'bigint' ? `${item}` : item));
+    if (text === undefined) throw error;
+    return text;
   }
 }
 

@@ -104,3 +104,8 @@ it('lets a run ignore a result that has no JSON, and fails it for reading one', 
   expect(await queue.get(read)).toMatchObject({ state: 'failed' });
   expect(charge).toHaveBeenCalledTimes(2);
 });
+
+it.each([() => 1, Symbol(), { toJSON() {} }])('records a step that returns %o', async (value) => {
+  const { seen, plain } = await record(value);
+  expect([seen.length, plain]).toEqual([2, {}]);
+});
