@@ -24,7 +24,7 @@ import { AsyncLocalStorage, bindContext } from './platform/process/async-context
 import { runCommand } from './platform/process/child-command.ts';
 import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
-import { abortFollowers } from './platform/process/signal-followers.ts';
+import { abortFollowers, hiddenReads } from './platform/process/signal-followers.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import { credentialNames, userNames } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
@@ -215,6 +215,7 @@ export type { StepOptions } from './store/workflows/step-policy.ts';
 // that is imported only for its effects.
 handlerContext.install({ storage: new AsyncLocalStorage(), bind: bindContext });
 signalFollowers.abort = abortFollowers;
+signalFollowers.hiddenReads = hiddenReads;
 idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);

@@ -32,11 +32,17 @@ function isNotOfFetch(listener: unknown): boolean {
   return String(listener) !== fetchListener;
 }
 
-/** Those that have not fired. No public API shows them, so a test pins the name of Node's field. */
+/** What `AbortSignal.any()` reads, instead of `reason`, from a signal that has fired. */
+export const hiddenReads = (signal: AbortSignal): symbol[] => nodeFields(signal, 'kReason');
+
+/** Those that have not fired. */
 function derivedFrom(signal: AbortSignal): AbortSignal[] {
-  const field = Object.getOwnPropertySymbols(signal).find(
-    ({ description }) => description === 'kDependantSignals',
-  );
+  const [field] = nodeFields(signal, 'kDependantSignals');
   const derived: Iterable<WeakRef<AbortSignal>> = (field && Reflect.get(signal, field)) ?? [];
   return [...derived].flatMap((each) => each.deref() ?? []).filter(({ aborted }) => !aborted);
+}
+
+/** No public API shows what these fields hold, so tests pin their names. */
+function nodeFields(signal: AbortSignal, name: string): symbol[] {
+  return Object.getOwnPropertySymbols(signal).filter(({ description }) => description === name);
 }

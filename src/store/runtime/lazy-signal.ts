@@ -35,6 +35,7 @@ export const signalFollowers = {
     controller.abort(reason);
     return [controller.signal];
   },
+  hiddenReads: (_signal: AbortSignal): symbol[] => [],
 };
 
 const owners = new WeakMap<CancelSignal, LazySignal>();
@@ -96,8 +97,9 @@ export class LazySignal {
 }
 
 function reportReads(signal: AbortSignal, onRead: () => void): void {
-  for (const name of ['aborted', 'reason', 'throwIfAborted'] as const) {
-    const value = signal[name];
+  const names = ['aborted', 'reason', 'throwIfAborted', ...signalFollowers.hiddenReads(signal)];
+  for (const name of names) {
+    const value: unknown = Reflect.get(signal, name);
     const read = (): unknown => {
       onRead();
       return value;

@@ -27,6 +27,9 @@ const seeing: Record<string, Body> = {
   'listens to a derived signal': (_, signal) =>
     whenAborted(AbortSignal.any([signal])).catch(() => {}),
   'polls a derived signal': (t, signal) => loop(t, AbortSignal.any([signal])),
+  'derives a signal for each call': async (t, signal) => {
+    while (!AbortSignal.any([signal]).aborted) await t.sleep(100);
+  },
 };
 const notSeeing: Record<string, Body> = {
   'derives a signal, and never looks': async (t, signal) => {
