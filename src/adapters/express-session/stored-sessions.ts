@@ -110,6 +110,8 @@ export class StoredSessions implements Sessions {
         fields,
       }),
     });
+    // The old revision stays, because the object may still hold values that the record has lost.
+    this.#bases.set(session, { ...base, text: jsonText({ value: own }) });
   }
 
   touch(id: string, session: SessionContent): Promise<void> {

@@ -75,3 +75,13 @@ it('a logout prevails among many overlapping saves', async () => {
   await Promise.all(all.map((each, page) => t.set('id', Object.assign(each, { page }))));
   expect(await t.get('id')).toMatchObject({ user: null });
 });
+
+it('after a save that overlapped another, the next one starts from what the request saved', async () => {
+  const t = await loggedIn();
+  const [slow, quick] = [await t.load(), await t.load()];
+  await t.set('id', Object.assign(quick, { page: 1 }));
+  await t.set('id', Object.assign(slow, { user: null, token: 'secret' }));
+  await t.set('id', Object.assign(await t.load(), { token: null }));
+  await t.set('id', Object.assign(slow, { user: 'bob' }));
+  expect(await t.get('id')).toMatchObject({ user: 'bob', token: null });
+});
