@@ -39,6 +39,8 @@ test.each([
   ['return /["]/.test(input) ? Math.random() : "a"', 'Math.random'],
   ['return `a$' + '{`b$' + '{{}.c}` + Date.now()}`', 'Date.now'],
   ['return randomUUID()', 'randomUUID'],
+  ['return require("node:crypto").randomUUID()', 'randomUUID'],
+  ['const randomUUID = () => 1; return randomUUID() + Math.random()', 'Math.random'],
   ['return (0, crypto_1.randomBytes)(16)', 'randomBytes'],
 ])('finds the read in %s', (code, reads) => {
   expect(readsIn(code)).toEqual([reads]);
@@ -50,6 +52,8 @@ test.each([
   'return /Date.now/.test(input)',
   'return [input.randomBytes, input.Date.now, input.performance.now, input.dueDate()]',
   'const randomUUID = () => state.next++; return randomUUID()',
+  'const dice = seeded(input); return dice.randomInt(1, 7)',
+  'return seeded(input).randomUUID()',
   'function randomUUID() {} return randomUUID()',
   'return [randomUUID(input), randomBytes(input, 16), new Date(input), new DateRange()]',
 ])('finds no read in %s', (code) => {

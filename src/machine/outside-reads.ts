@@ -19,10 +19,12 @@ const start = String.raw`(?<![\w$]|(?<!globalThis|global|\.\.)\.)`;
 const call = String.raw`\)?\s*\(\s*`;
 const clock = new RegExp(
   String.raw`${start}(?:Date\.now\b|(?:new )?Date\(\s*\)|new Date\b(?!\s*[(.])|Temporal\.Now\b|process\.hrtime\b)|\bperformance\.now(?=\()`,
+  'g',
 );
 /** A helper of the same name would need the context as its argument. */
 const dice = new RegExp(
   String.raw`${start}Math\.random\b|\b(?:randomUUID(?=${call}\))|random(?:Bytes|Int)(?=${call}\d[\d_, ]*\))|getRandomValues(?=${call}new ))`,
+  'g',
 );
 
 const token =
@@ -33,9 +35,8 @@ export function outsideReads({ commands }: Pick<DefinitionFacts, 'commands'>): O
   return [...commands.values()].flatMap(({ name, run }) => {
     const code = codeOf(String(run));
     const found = (pattern: RegExp, instead: OutsideRead['instead']): OutsideRead[] => {
-      const reads = pattern.exec(code)?.[0];
-      const isOutside = reads !== undefined && !isLocal(reads, code);
-      return isOutside ? [{ command: name, reads, instead }] : [];
+      const reads = code.matchAll(pattern).find((match) => !isLocal(match))?.[0];
+      return reads === undefined ? [] : [{ command: name, reads, instead }];
     };
     return [...found(clock, 'time'), ...found(dice, 'random')];
   });
@@ -46,10 +47,15 @@ export function outsideReadError({ command, reads, instead }: OutsideRead): Quor
   return new QuorateError('invalid-config', text, { details: { command, reads } });
 }
 
-/** Whether the command itself defines the function that it calls. */
-function isLocal(reads: string, code: string): boolean {
-  const definition = String.raw`\bfunction\s+${reads}\b|\b${reads}\s*(?:=(?!=)|[,}])|\b${reads}\(\)\s*\{`;
-  return /^\w+$/.test(reads) && new RegExp(definition).test(code) && !/\bcrypto\b/.test(code);
+/** Whether the command itself defines the function that it calls, or the object that has it. */
+function isLocal({ 0: reads, index, input: code }: RegExpExecArray): boolean {
+  if (!/^\w+$/.test(reads) || /\b(?:crypto|require|getBuiltinModule)\b/.test(code)) return false;
+  const before = code.slice(0, index);
+  // As in `seeded(random).randomInt(6)`.
+  if (before.endsWith(').')) return true;
+  const name = /(\w+)\.$/.exec(before)?.[1] ?? reads;
+  const definition = String.raw`\bfunction\s+${name}\b|\b${name}\s*(?:=(?!=)|[,}])|\b${name}\(\)\s*\{`;
+  return new RegExp(definition).test(code);
 }
 
 /** The source without comments, regular expressions and the text of strings. */
