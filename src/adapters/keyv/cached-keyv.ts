@@ -39,9 +39,8 @@ export class CachedKeyv {
     this.#call = call;
   }
 
-  /** Pass the result to `ifOwn()`. Doing that here would cost each hit another promise. */
-  find(key: CachedKey): Promise<Stored | undefined> {
-    return this.#cache.get(this.#nameOf(key));
+  async get(key: CachedKey): Promise<unknown> {
+    return ifOwn(key, await this.#cache.get(this.#nameOf(key)))?.value;
   }
 
   async getMany(keys: readonly CachedKey[]): Promise<unknown[]> {
@@ -100,7 +99,7 @@ export class CachedKeyv {
   }
 }
 
-export function ifOwn({ namespace }: CachedKey, stored: Stored | undefined): Stored | undefined {
+function ifOwn({ namespace }: CachedKey, stored: Stored | undefined): Stored | undefined {
   const isOwn = stored?.namespace === undefined || stored.namespace === (namespace ?? null);
   return isOwn ? stored : undefined;
 }

@@ -6,7 +6,7 @@ import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
 import { TtlMap } from '../ttl-map.ts';
-import { type CachedKey, CachedKeyv, ifOwn } from './cached-keyv.ts';
+import { type CachedKey, CachedKeyv } from './cached-keyv.ts';
 import { beginningOf, placeOf, unprefixedMark } from './names.ts';
 import { Namespaces } from './namespaces.ts';
 
@@ -89,10 +89,7 @@ export class KeyvStorage {
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    if (this.#cached) {
-      const cachedKey = this.#cachedKey(key);
-      return ifOwn(cachedKey, await this.#cached.find(cachedKey))?.value as Value | undefined;
-    }
+    if (this.#cached) return (await this.#cached.get(this.#cachedKey(key))) as Value | undefined;
     const [place, ...older] = this.#placesOf(key);
     // For a namespace with a colon, first read the key that release 0.3 used. `set()` deletes it,
     // so if it exists, an instance still on 0.3 wrote it later, during a rollout.

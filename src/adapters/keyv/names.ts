@@ -10,7 +10,5 @@ export function beginningOf(namespace: string | undefined): string {
 
 /** Colons are replaced, or the namespace `a:b` would be part of the namespace `a`. */
 export function placeOf(namespace: string | undefined): string {
-  return beginningOf(
-    namespace?.includes(':') ? namespace.replaceAll(':', unprefixedMark) : namespace,
-  );
+  return beginningOf(namespace?.replaceAll(':', unprefixedMark));
 }
