@@ -15,7 +15,10 @@ async function openDemo() {
   onTestFinished(async () => void (await demo.end('SIGTERM')));
   await demo.ready();
   const url = /Shop: +(\S+)/.exec(demo.log)![1]!;
-  const page = await pages.open(url);
+  const page = await pages.open('about:blank');
+  // As from a proxy whose instance has just stopped.
+  await page.route('**/updates?*', (route) => route.fulfill({ status: 502 }), { times: 1 });
+  await page.goto(url);
   const samples = page.getByRole('article').filter({ hasText: 'Order sample' });
   await until('the sample orders to end', async () => {
     const ends = await Promise.all(

@@ -39,11 +39,18 @@ function follow(path, show, after = '') {
     after = lastEventId;
     show(JSON.parse(data));
   });
+  let retry;
   const restart = () => {
+    clearTimeout(retry);
+    document.removeEventListener('visibilitychange', restart);
     source?.close();
     follow(path, show, after);
   };
-  document.addEventListener('visibilitychange', restart, { once: true });
+  document.addEventListener('visibilitychange', restart);
+  // An EventSource reconnects by itself, but not after an error status, such as a proxy's 502.
+  source?.addEventListener('error', () => {
+    if (source.readyState === EventSource.CLOSED) retry = setTimeout(restart, 1000);
+  });
 }
 
 function showStock(left) {
