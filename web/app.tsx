@@ -34,7 +34,7 @@ export function App() {
               {text.readOnly}
             </span>
           )}
-          {session.value?.user !== undefined && (
+          {session.value?.accessControl && session.value.user !== undefined && (
             <button
               type="button"
               class="button plain"
@@ -104,7 +104,7 @@ function isAvailable(view: View): boolean {
   const { hasStore = false, hasMachines = false, user } = session.value ?? {};
   if (view === 'overview') return hasMember.value || isManaged.value;
   if (view === 'access' && !hasMember.value) return false;
-  const isRestrictedUser = user !== undefined && !user.everything;
+  const isRestrictedUser = hasMember.value && user !== undefined && !user.everything;
   if (view === 'machines') return (hasStore || hasMachines) && !isRestrictedUser;
   return hasStore && !(view === 'access' && isRestrictedUser);
 }

@@ -96,6 +96,7 @@ const behaviours = {
     'prompt-stop-checks',
     'read-leases',
     'recovered-time',
+    'running-steps',
     'strict-groups',
   ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;

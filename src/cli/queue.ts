@@ -142,7 +142,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
           flags: ['idempotency-key'],
           async run(queue, id, name, json = '') {
             const event = { name, json, idempotencyKey: flags['idempotency-key'] };
-            const { isAwaited } = await sendToItem(open(queue), id, event);
+            const { isAwaited } = await sendToItem(store.core, { queue, id }, event);
             const note = isAwaited ? '' : ' The item is not waiting for it, so it is stored.';
             return { json: { sent: true, isAwaited }, text: `Sent "${printable(name)}".${note}` };
           },

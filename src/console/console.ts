@@ -18,7 +18,7 @@ import type { PageRequest } from './exchange.ts';
 import { jobCalls } from './job-calls.ts';
 import { keyCalls } from './key-calls.ts';
 import { leaseCalls } from './lease-calls.ts';
-import { lockCalls } from './lock-calls.ts';
+import { memberLocks } from './lock-calls.ts';
 import { machineCalls, machinesOf } from './machine-calls.ts';
 import { memberUpdates } from './member-updates.ts';
 import { PeerReports } from './peer-reports.ts';
@@ -43,7 +43,7 @@ const storeCalls: ReadonlyMap<string, StoreCall> = new Map(
   Object.entries({
     ...keyCalls,
     ...leaseCalls,
-    ...lockCalls,
+    locks: memberLocks,
     ...jobCalls,
     ...spaceCalls,
     ...storeMachineCalls,

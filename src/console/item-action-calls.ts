@@ -1,6 +1,6 @@
 /** Console calls that push and change a queue's items. */
 import { QuorateError } from '../base/errors.ts';
-
+import { hasCode } from '../base/has-code.ts';
 import { type ItemAction, statesOf } from '../operator/item-actions.ts';
 import {
   changeAll,
@@ -82,7 +82,12 @@ export const itemActionCalls: DataCalls = {
   'send-event': withStore('write', async (fields, core) => {
     await checkItem(fields, core);
     const event = { name: fields.text('name').trim(), json: fields.text('value') };
-    return sendToItem(queueOf(fields, core), fields.text('id'), event);
+    const seen = core.executor.cluster.has('item-stamps') ? fields.optionalText('seen') : undefined;
+    const item = { queue: fields.text('queue'), id: fields.text('id'), seen };
+    return sendToItem(core, item, event).catch(async (error: unknown) => {
+      if (hasCode(error, 'item-not-found')) await checkItem(fields, core);
+      throw error;
+    });
   }),
 };
 

@@ -3,7 +3,7 @@ import { stampOfItem } from '../operator/item-changes.ts';
 import { branchText, payloadOf } from '../operator/queues.ts';
 import type { Described } from '../primitives/queue/inspect.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
-import { isBypass, labelOf, type Step } from '../primitives/workflow/step-record.ts';
+import { isBypass, keyOf, labelOf, type Step } from '../primitives/workflow/step-record.ts';
 import { nameOfWire } from '../store/backends/key-layout.ts';
 import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
 import type { Reply } from '../store/runtime/calls.ts';
@@ -68,6 +68,7 @@ export function detailsOf(
     parents: firstOf(parentsOf(item)),
     retryRunsNoStep: item.retryRunsNoStep === true,
     events: firstOf([...new Set(item.events?.map(({ name }) => name))]),
+    runningSteps: runningStepsOf(item),
     omittedSteps: steps.length - shown.length,
     steps: shown.map((step) => ({
       name: step.name,
@@ -95,6 +96,19 @@ export function detailsOf(
     dueMs: item.state === 'running' || item.isSetAside ? undefined : wallMs(item.timerMs),
     nowMs,
   };
+}
+
+/** Those whose start is recorded, and those that the worker has reported as slow. */
+function runningStepsOf({ claim, steps = [] }: Described): ItemDetails['runningSteps'] {
+  if (claim === undefined) return firstOf([]);
+  const recorded = new Set(claim.steps && steps.map(keyOf));
+  const running = [
+    ...steps.filter(({ endedMs, token }) => endedMs === undefined && token === claim.token),
+    ...(claim.steps ?? []).filter((step) => !recorded.has(keyOf(step))),
+  ];
+  return firstOf(
+    running.map(({ name, branch }) => ({ name, branch: branch && branchText(branch) })),
+  );
 }
 
 /** For an item from before release 0.6, only its steps show an earlier start. */

@@ -33,7 +33,7 @@ export interface Session {
   readonly cluster: string;
   readonly member: string;
   readonly version: string;
-  /** False for a connected or in-memory store, whose console has only keys, queues and jobs. */
+  /** False for a connected or in-memory store, whose console has no members, leases or users. */
   readonly hasMember: boolean;
   /** Whether this member serves a key-value store, in addition to any application groups. */
   readonly hasStore: boolean;
@@ -64,12 +64,15 @@ export interface Paged<Item> {
   readonly next?: string | undefined;
   /** The number of items on all pages, if it is known. */
   readonly total?: number | undefined;
+  /** Present if counting all would cost too much. */
+  readonly totalIs?: 'at-least' | 'at-most' | undefined;
 }
 
 /** The first items of a list. */
 export interface Listed<Item> {
   readonly items: readonly Item[];
   readonly total: number;
+  readonly totalIs?: 'at-least' | undefined;
 }
 
 /** A row of the key tree: a key, or a folder of keys that share a prefix up to the separator. */

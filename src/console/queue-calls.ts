@@ -12,9 +12,12 @@ import { itemActionCalls, placeOf, queueOf } from './item-action-calls.ts';
 import { detailsOf, summaryOf } from './item-details.ts';
 import { itemOutput } from './item-output.ts';
 import { searchItems } from './item-search.ts';
+import { pageOf } from './paging.ts';
 import { type Paged, rowsMax, shownBytesMax } from './protocol.ts';
 import { type ItemDetails, type ItemPage, pageItems, type QueueSummary } from './queue-protocol.ts';
 import { scheduleCalls } from './schedule-calls.ts';
+
+const countedQueuesMax = 2_000;
 
 export const queueCalls: DataCalls = {
   ...scheduleCalls,
@@ -22,22 +25,15 @@ export const queueCalls: DataCalls = {
   'item-output': itemOutput,
 
   queues: withStore('read', async (fields, core): Promise<Paged<QueueSummary>> => {
+    const counted = await queueNames(core, undefined, countedQueuesMax);
+    const isCut = counted.length >= countedQueuesMax;
     const cursor = fields.optionalText('cursor');
-    const names: string[] = [];
-    while (names.length <= rowsMax) {
-      const after = names.at(-1) ?? (cursor && wireName(cursor));
-      const { value } = await core.executor.run(listQueues, { after });
-      if (value.length === 0) break;
-      names.push(...value);
-    }
+    const later = isCut && cursor !== undefined ? await queueNames(core, cursor, rowsMax + 1) : [];
     // A queue whose schedules have pushed nothing yet is not among those.
-    for (const name of ((await scheduledQueues(core).catch(ifDenied)) ?? []).map(wireName))
-      if (name > (cursor ? wireName(cursor) : '') && !names.includes(name)) names.push(name);
-    names.sort();
-    const items = await Promise.all(
-      names.slice(0, rowsMax).map((name) => queueSummary(core, name)),
-    );
-    return { items, next: names.length > rowsMax ? items.at(-1)!.name : undefined };
+    const scheduled = ((await scheduledQueues(core).catch(ifDenied)) ?? []).map(wireName);
+    const names = new Set([...counted, ...later, ...scheduled]);
+    const page = await pageOf(names, fields, (name) => queueSummary(core, name));
+    return { ...page, totalIs: isCut ? 'at-least' : undefined };
   }),
 
   queue: withStore('read', (fields, core) => describeQueue(core, fields.text('queue'))),
@@ -89,6 +85,17 @@ export const queueCalls: DataCalls = {
     return reply.value && detailsOf(core, reply.value, reply, lengthMax);
   }),
 };
+
+/** At least `count` names on the wire, unless there are fewer. */
+async function queueNames({ executor }: Core, after: string | undefined, count: number) {
+  const names: string[] = [];
+  while (names.length < count) {
+    const { value } = await executor.run(listQueues, { after: names.at(-1) ?? after });
+    if (value.length === 0) break;
+    names.push(...value);
+  }
+  return names;
+}
 
 async function describeQueue(core: Core, name: string): Promise<QueueSummary> {
   const queue = wireName(name);

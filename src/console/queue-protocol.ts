@@ -90,6 +90,7 @@ export interface ItemDetails extends ItemSummary {
   /** Of a long run: the first unfinished and failed steps, and the latest ones. */
   readonly steps: readonly StepDetails[];
   readonly omittedSteps: number;
+  readonly runningSteps: Listed<Pick<StepDetails, 'name' | 'branch'>>;
   /** The names of the events that no wait has taken. */
   readonly events: Listed<string>;
   readonly parents: Listed<ItemRef>;

@@ -1,7 +1,8 @@
 /** Console calls that list, pause, resume and delete the stored schedules of a queue. */
-import { applyToSchedule, payloadOf } from '../operator/queues.ts';
-import { afterResume } from '../store/stored-schedules/record.ts';
-import { ScheduleTable, type Stored } from '../store/stored-schedules/table.ts';
+import { QuorateError } from '../base/errors.ts';
+import { payloadOf } from '../operator/queues.ts';
+import { afterPause, afterResume } from '../store/stored-schedules/record.ts';
+import { type Edit, ScheduleTable, type Stored } from '../store/stored-schedules/table.ts';
 import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
 import type { Paged } from './protocol.ts';
@@ -17,25 +18,27 @@ export const scheduleCalls: DataCalls = {
       after: fields.optionalText('cursor'),
       limit: pageSchedules + 1,
     };
-    const page = await new ScheduleTable(core, fields.text('queue')).page(range, {});
+    const table = new ScheduleTable(core, fields.text('queue'));
+    const [page, total] = await Promise.all([table.page(range, {}), table.count(range.prefix)]);
     const items = page
       .slice(0, pageSchedules)
       .map(({ key, value }) => summaryOf(key, value, core.clock.wallMs()));
-    return { items, next: page.length > pageSchedules ? items.at(-1)!.id : undefined };
+    return { items, total, next: page.length > pageSchedules ? items.at(-1)!.id : undefined };
   }),
 
   'change-schedule': withStore('write', async (fields, core) => {
     const [queue, id] = [fields.text('queue'), fields.text('id')];
     const action = fields.oneOf('action', ['pause', 'resume', 'delete']);
     const table = new ScheduleTable(core, queue);
-    const check = (old: Stored | undefined): undefined =>
-      void checkSeen(fields, old && stampOfSchedule(old), `schedule "${id}"`);
-    // An edit that returns nothing deletes.
-    if (action === 'delete') await table.update(id, {}, check);
-    else {
-      check(await table.records.get(id));
-      await applyToSchedule(core, queue, action, id);
-    }
+    const subject = `schedule "${id}"`;
+    const edit: Edit = (old, nowMs) => {
+      checkSeen(fields, old && stampOfSchedule(old), subject);
+      if (old === undefined || action === 'delete') return undefined;
+      const record = action === 'pause' ? afterPause(old.record) : afterResume(old.record, nowMs);
+      return { ...old, record };
+    };
+    if (!(await table[action === 'pause' ? 'updateEvenIfFull' : 'update'](id, {}, edit)))
+      throw new QuorateError('item-not-found', `queue "${queue}" has no ${subject}`);
     return {};
   }),
 };

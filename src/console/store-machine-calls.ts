@@ -5,6 +5,7 @@ import { compareKeys } from '../machine/key.ts';
 import { keyBytes } from '../machine/key-bytes.ts';
 import { decodeValue } from '../machine/value-reader.ts';
 import {
+  machineNames,
   type StoredEntries,
   type StoredMachine,
   storedEntries,
@@ -23,6 +24,7 @@ import {
 
 /** Each takes a few requests. */
 const pageMachines = 20;
+const countedMachinesMax = 200;
 const start = new Uint8Array(0);
 
 export const storeMachineCalls: DataCalls = {
@@ -30,7 +32,12 @@ export const storeMachineCalls: DataCalls = {
     const after = fields.optionalText('cursor');
     const found = await storedMachines(core, { after, limit: pageMachines + 1 });
     const items = found.slice(0, pageMachines);
-    return { items, next: found.length > pageMachines ? items.at(-1)!.name : undefined };
+    const next = found.length > pageMachines ? items.at(-1)!.name : undefined;
+    if (after === undefined && next === undefined) return { items, total: items.length };
+    let total = 0;
+    for await (const _ of machineNames(core))
+      if (++total === countedMachinesMax) return { items, next, total, totalIs: 'at-least' };
+    return { items, next, total };
   }),
 
   'store-machine-part': withStore('read', async (fields, core): Promise<MachinePart> => {

@@ -15,9 +15,11 @@
  *
  * Length: one interface and its types, which are read together.
  */
+
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { QuorateError } from '../base/errors.ts';
 import type { KeyHistoryPart, KeyHistoryRequest } from '../mvcc/key-history.ts';
+import type { KeySelection } from '../mvcc/leases.ts';
 import type {
   CompactRequest,
   DeleteRangeRequest,
@@ -312,7 +314,7 @@ export interface KvLeases {
   ): Promise<LeaseStatus>;
   leases(options?: CallOptions): Promise<readonly bigint[]>;
   /** A lease's keys according to local state. @internal */
-  leaseKeys(id: bigint, options: CallOptions): readonly Uint8Array[];
+  leaseKeys(id: bigint, options: CallOptions, selection?: KeySelection): readonly Uint8Array[];
 }
 
 /** Locks and elections, compatible with etcd's v3lock and v3election. */

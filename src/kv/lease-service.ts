@@ -9,6 +9,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { KvOutcome } from '../mvcc/command.ts';
 import { leaseBytes, leaseId } from '../mvcc/layout.ts';
+import type { KeySelection } from '../mvcc/leases.ts';
 import { leaseTtlSecondsMax } from '../mvcc/model.ts';
 import { onBeat } from '../ports/beats.ts';
 import type { Cancel } from '../ports/callbacks.ts';
@@ -141,9 +142,9 @@ export class LeaseService implements KvLeases {
     return { id, ttlSeconds, grantedTtlSeconds: lease.ttlSeconds, keys: held };
   }
 
-  leaseKeys(id: bigint, options: CallOptions): readonly Uint8Array[] {
+  leaseKeys(id: bigint, options: CallOptions, selection?: KeySelection): readonly Uint8Array[] {
     this.#machine.access(this.#callerFor(id, options)).leaseKeys(id);
-    return this.#machine.leaseKeys(id);
+    return this.#machine.leaseKeys(id, selection);
   }
 
   async leases(options: CallOptions = {}): Promise<readonly bigint[]> {
@@ -159,7 +160,9 @@ export class LeaseService implements KvLeases {
     const machine = this.#machine;
     const renewed = this.#logins.renewed(caller);
     if (renewed === caller || machine.rules.isRoot(renewed!.user)) return renewed;
-    return machine.isComplete && machine.leaseKeys(id).length === 0 ? renewed : caller;
+    return machine.isComplete && machine.leaseKeys(id, { keysMax: 1 }).length === 0
+      ? renewed
+      : caller;
   }
 
   #newId(): bigint {

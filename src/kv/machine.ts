@@ -19,6 +19,7 @@ import type {
 import { Access } from '../mvcc/auth-access.ts';
 import { type AuthIdentity, AuthRules } from '../mvcc/auth-rules.ts';
 import type { KvCommand } from '../mvcc/command.ts';
+import type { KeySelection } from '../mvcc/leases.ts';
 import { rangeRequest, txnRequest } from '../mvcc/make-request.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
 import type { KeyEvents, RangeRequest, TxnOperation, TxnRequest } from '../mvcc/request.ts';
@@ -246,10 +247,10 @@ export class KvMachine implements Machine {
   }
 
   /** The keys attached to a lease, including those of its locks that have not been written yet. */
-  leaseKeys(id: bigint): Uint8Array[] {
+  leaseKeys(id: bigint, selection?: KeySelection): Uint8Array[] {
     const lease = id.toString(16);
     const holders = this.store.locks.all().filter((holder) => holder.lease === lease);
-    return this.model.leaseKeys(id).concat(holders.map(({ key }) => toBytes(key)));
+    return this.model.leaseKeys(id, selection).concat(holders.map(({ key }) => toBytes(key)));
   }
 
   /**

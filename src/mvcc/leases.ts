@@ -25,6 +25,13 @@ export interface Lease {
   readonly revoking: boolean;
 }
 
+/** Limits which of a lease's keys are read. */
+export interface KeySelection {
+  readonly keysMax?: number | undefined;
+  /** The short keys in this range are left out. */
+  readonly skipped?: { readonly from: Uint8Array; readonly to: Uint8Array };
+}
+
 export class Leases {
   readonly #storage: StoreEditor;
   /**
@@ -74,7 +81,7 @@ export class Leases {
 
   /** Whether the next revocation has at least `many` keys. */
   revokesMany(request: LeaseRevokeRequest, many: number): boolean {
-    const keys = this.keys(request.id, many);
+    const keys = this.keys(request.id, { keysMax: many });
     this.#found = keys.length < many ? { request, keys } : undefined;
     return keys.length >= many;
   }
@@ -94,7 +101,7 @@ export class Leases {
     this.#found = undefined;
     const lease = this.find(id);
     if (lease === undefined) throw refusal('lease-not-found', id);
-    const keys = found ?? this.keys(id, keysMax + 1);
+    const keys = found ?? this.keys(id, { keysMax: keysMax + 1 });
     const more = keys.length > keysMax;
     if (more) {
       keys.length = keysMax;
@@ -106,13 +113,22 @@ export class Leases {
   /**
    * Up to `keysMax` of the lease's keys: short keys in order, then those that the index splits up.
    */
-  keys(id: bigint, keysMax = Number.POSITIVE_INFINITY): Uint8Array[] {
-    const from = attachmentKey(id, new Uint8Array(0));
-    const to = attachmentKey(id, Uint8Array.of(0xff));
+  keys(id: bigint, { keysMax = Infinity, skipped }: KeySelection = {}): Uint8Array[] {
+    const start = attachmentKey(id, new Uint8Array(0));
+    const end = attachmentKey(id, Uint8Array.of(0xff));
+    const placeOf = (key: Uint8Array) => attachmentKey(id, Uint8Array.of(indexPrefix, ...key));
+    const ranges = skipped
+      ? [
+          { from: start, to: placeOf(skipped.from) },
+          { from: placeOf(skipped.to), to: end },
+        ]
+      : [{ from: start, to: end }];
     const keys: Uint8Array[] = [];
-    for (const { key, value } of this.#storage.range({ from, to })) {
-      if (keys.length >= keysMax) break;
-      keys.push(key[from.length] === indexPrefix ? key.subarray(from.length + 1) : value);
+    for (const range of ranges) {
+      for (const { key, value } of this.#storage.range(range)) {
+        if (keys.length >= keysMax) return keys;
+        keys.push(key[start.length] === indexPrefix ? key.subarray(start.length + 1) : value);
+      }
     }
     return keys;
   }

@@ -28,7 +28,7 @@ import { type KeyHistoryPart, type KeyHistoryRequest, readKeyHistory } from './k
 import { scanIndex } from './key-index.ts';
 import { defaultPageLimits, type PageLimits } from './key-pages.ts';
 import { type FoundKey, KeyWriter } from './key-writer.ts';
-import type { Lease } from './leases.ts';
+import type { KeySelection, Lease } from './leases.ts';
 import { LongRange, longCount, longRangeKeysMin } from './long-range.ts';
 import { LongTransaction, longRanges } from './long-transaction.ts';
 import { LongWrite } from './long-write.ts';
@@ -325,8 +325,8 @@ export class Model {
   }
 
   /** The keys attached to a lease. */
-  leaseKeys(id: bigint, keysMax?: number): Uint8Array[] {
-    return this.#parts.leases.keys(id, keysMax);
+  leaseKeys(id: bigint, selection?: KeySelection): Uint8Array[] {
+    return this.#parts.leases.keys(id, selection);
   }
 
   get compactedThrough(): number {

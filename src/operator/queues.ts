@@ -1,9 +1,11 @@
 /** Queue administration that the console and `quorate queue` share. Neither knows a queue's format. */
 
 import { QuorateError } from '../base/errors.ts';
-import { strictText } from '../store/backends/key-layout.ts';
+import { sendEvent } from '../primitives/workflow/steps.ts';
+import { strictText, wireName } from '../store/backends/key-layout.ts';
 import type { RetryOptions } from '../store/items/options.ts';
 import { bytes } from '../store/keys/formats.ts';
+import { describeEvent } from '../store/queues/describe-event.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { Schedules } from '../store/stored-schedules/schedules.ts';
@@ -61,8 +63,8 @@ export function keyQuestionOf(error: unknown): { steps: string[]; count: number 
  * @throws QuorateError `invalid-config`, `item-not-found`
  */
 export async function sendToItem(
-  queue: RawQueue,
-  id: string,
+  core: Core,
+  item: { readonly queue: string; readonly id: string; readonly seen?: string | undefined },
   event: {
     readonly name: string;
     readonly json: string;
@@ -78,8 +80,15 @@ export async function sendToItem(
     const text = `the value of event "${name}" is not JSON: put a text in double quotes (${Object(cause).message})`;
     throw new QuorateError('invalid-config', text);
   }
+  const { id, seen } = item;
+  const queue = new Queue(core, item.queue, bytes, {});
   const steps = (await queue.get(id))?.steps ?? [];
-  if (await queue.send(id, name, value, idempotencyKey === undefined ? {} : { idempotencyKey }))
+  const args = describeEvent(
+    wireName(queue.name),
+    [id, name, value],
+    idempotencyKey === undefined ? {} : { idempotencyKey },
+  );
+  if ((await core.executor.run(sendEvent, { ...args, seen })).value)
     return {
       isAwaited: steps.some((step) => step.kind === 'wait' && step.name === name && !step.endedAt),
     };

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
-import { patienceMs } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 
 const executablePath = '/usr/bin/chromium';
 
@@ -64,4 +64,47 @@ export async function conflictOn(page: Page, action: string): Promise<void> {
   await dialog.getByRole('button', { name: action, exact: true }).click();
   await dialog.getByText(/no longer as it was shown|modified after you opened it/).waitFor();
   await dialog.getByRole('button', { name: /^(Cancel|Back)$/ }).click();
+}
+
+/** Operates a page with the keyboard alone. */
+export function keyboardOf(page: Page) {
+  const dialog = page.getByRole('dialog');
+  /** Reaches a control with the Tab key. */
+  const press = async (
+    name: string,
+    key = 'Enter',
+    role: 'button' | 'checkbox' | 'link' = 'button',
+  ) => {
+    const target = ((await dialog.count()) > 0 ? dialog : page).getByRole(role, { name }).first();
+    const distance = () =>
+      target.evaluate((element) => {
+        const page = element.ownerDocument;
+        const all = [...(element.closest('dialog') ?? page).querySelectorAll('*')];
+        const stops = all.filter((each) => each.tabIndex >= 0 || each === page.activeElement);
+        return stops.indexOf(element) - stops.indexOf(page.activeElement);
+      });
+    await until(`the focus on ${name}`, async () => {
+      // Asking after each key is slow. It goes half the way, because Tab skips some controls.
+      for (let rounds = 0; rounds < 20; rounds++) {
+        const tabs = await distance();
+        if (tabs === 0) return target.evaluate((element) => element.matches(':focus'));
+        for (let left = Math.abs(tabs) / 2; left > 0; left--)
+          await page.keyboard.press(tabs > 0 ? 'Tab' : 'Shift+Tab');
+      }
+      return false;
+    });
+    await page.keyboard.press(key);
+  };
+  /** Opens a dialog, types into its fields, and confirms it. */
+  const act = async (name: string, confirmation = name, texts: readonly string[] = []) => {
+    await press(name);
+    await dialog.waitFor();
+    for (const text of texts) {
+      await page.keyboard.type(text);
+      await page.keyboard.press('Tab');
+    }
+    await press(confirmation);
+    await dialog.waitFor({ state: 'detached' });
+  };
+  return { press, act };
 }

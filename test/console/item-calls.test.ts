@@ -4,6 +4,7 @@ import type { ItemPage, SearchSlice } from '../../src/console/queue-protocol.ts'
 import { readsAtOnceMax } from '../../src/console/server.ts';
 import { machine } from '../../src/index.ts';
 import { cancelItem } from '../../src/primitives/queue/manage.ts';
+import { ScheduleTable } from '../../src/store/stored-schedules/table.ts';
 import { memoryStore } from '../../src/store.ts';
 import { until } from '../processes/waiting.ts';
 import { call, failedQueue, mount } from './queue-fixtures.ts';
@@ -139,9 +140,12 @@ test('jobs and machines have pages', async () => {
   });
   for (const name of names.slice(30)) await (await store.machine(name, counter)).commands.add();
   await until('the jobs', async () => (await store.jobs()).length === 51);
-  for (const listing of ['jobs', 'store-machines']) {
+  for (const [listing, total] of [
+    ['jobs', 51],
+    ['store-machines', 21],
+  ] as const) {
     const { next: cursor } = await ask(listing);
-    expect(await ask(listing, { cursor })).toMatchObject({ items: [{ name: 'n150' }] });
+    expect(await ask(listing, { cursor })).toMatchObject({ items: [{ name: 'n150' }], total });
   }
 });
 
@@ -173,3 +177,86 @@ test("reads that hang take only a few of a browser's connections, and hold up no
   await Promise.all(first);
   expect(await read()).toHaveProperty('state');
 });
+
+test('an event misses an item that is replaced at the last moment', async () => {
+  const { store, queue, ask, page } = await open();
+  await queue.push(1, { id: 'a' });
+  const seen = (await page('waiting')).items[0]!.stamp;
+  const { executor } = store.core;
+  const run = executor.run.bind(executor);
+  vi.spyOn(executor, 'run').mockImplementation(async (rule, ...rest) => {
+    if (rule.name === 'send') {
+      await queue.cancel('a');
+      await queue.discard('a');
+      await queue.push(2, { id: 'a' });
+    }
+    return run(rule, ...rest);
+  });
+  const event = { id: 'a', seen, name: 'approve', value: '' };
+  expect(await ask('send-event', event)).toMatchObject({ code: 'conflict' });
+  expect(await ask('queue-item', { id: 'a' })).toMatchObject({ events: { total: 0 } });
+});
+
+test.each(['pause', 'resume'])(
+  '%s leaves a schedule that is replaced at the last moment',
+  async (action) => {
+    const { queue, ask } = await open();
+    const put = (value: number) => queue.schedules.put('s', value, { everyMs: 3_600_000 });
+    await put(1);
+    if (action === 'resume') await queue.schedules.pause('s');
+    const [{ stamp: seen }] = (await ask('queue-schedules')).items as [{ stamp: string }];
+    const { update } = ScheduleTable.prototype;
+    const late = vi.spyOn(ScheduleTable.prototype, 'update');
+    onTestFinished(() => late.mockRestore());
+    late.mockImplementationOnce(async function (this: ScheduleTable, ...args) {
+      await put(2);
+      return update.apply(this, args);
+    });
+    expect(await ask('change-schedule', { id: 's', action, seen })).toMatchObject({
+      code: 'conflict',
+    });
+    expect(await queue.schedules.get('s')).toMatchObject({ value: 2, paused: action === 'resume' });
+  },
+);
+
+test.each([
+  ['queue', true],
+  ['workflow', true],
+  ['workflow', false],
+] as const)(
+  "a %s's slow step is named while it runs, if the level is active (%s)",
+  async (kind, isActive) => {
+    const { store, ask } = await open();
+    const { executor } = store.core;
+    const has = executor.cluster.has.bind(executor.cluster);
+    vi.spyOn(executor.cluster, 'has').mockImplementation(
+      (name) => (isActive || name !== 'running-steps') && has(name),
+    );
+    const commands = vi.spyOn(executor, 'run');
+    const [packed, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const flow = kind === 'queue' ? store.queue('flow') : store.workflow('flow');
+    let phase = '';
+    void flow.work(async (_, run) => {
+      await run.step('pack', () => {
+        phase = 'packing';
+        return packed.promise;
+      });
+      await run.step('ship', () => {});
+      phase = 'shipped';
+      await ended.promise;
+    });
+    await flow.push(0, { id: 'a' });
+    const running = async () => (await ask('queue-item', { queue: 'flow', id: 'a' })).runningSteps;
+    await until('the step', () => phase === 'packing');
+    await store.advance(5_000);
+    expect(await running()).toMatchObject({ items: isActive ? [{ name: 'pack' }] : [] });
+    packed.resolve();
+    await until('the next step', () => phase === 'shipped');
+    await store.advance(5_000);
+    expect(await running()).toMatchObject({ total: 0 });
+    const notes = commands.mock.calls.filter(([{ name }]) => name === 'steps-running');
+    expect(notes).toHaveLength(Number(isActive));
+    ended.resolve();
+    await flow.result('a');
+  },
+);

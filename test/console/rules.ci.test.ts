@@ -8,7 +8,7 @@ import { consoleListener, type Rights } from '../../src/console.ts';
 import { machine, map } from '../../src/index.ts';
 import { connectStore, type Store } from '../../src/store.ts';
 import { patientStore, until } from '../processes/waiting.ts';
-import { browserPages, confirm, conflictOn, row } from './browser.ts';
+import { browserPages, confirm, conflictOn, keyboardOf, row } from './browser.ts';
 import { base64, WatchedCluster } from './cluster.ts';
 import { call, failedQueue, logger } from './queue-fixtures.ts';
 
@@ -136,6 +136,30 @@ describe('an action changes what its dialog showed', () => {
     expect(await page.getByRole('main').getByRole('button').count()).toBe(0);
     expect(await queue.counts()).toMatchObject({ failed: 1 });
   });
+});
+
+test('the keyboard creates and deletes a key, a user and a role, and revokes a lease', async () => {
+  const page = await pages.open(cluster.page('keys'));
+  const { press, act } = keyboardOf(page);
+  await act('New key', 'Create', ['typed']);
+  expect(await cluster.get('typed')).toBe('');
+  await act('Delete');
+  expect(await cluster.get('typed')).toBeUndefined();
+
+  await press('Access', 'Enter', 'link');
+  await act('Add user', 'Create', ['bob', 'secret']);
+  await page.getByText('bob').waitFor();
+  await act('Delete');
+  await page.getByText('bob').waitFor({ state: 'detached' });
+  await act('Add role', 'Create', ['0-role']);
+  await page.getByText('0-role').waitFor();
+  await act('Delete');
+  await page.getByText('0-role').waitFor({ state: 'detached' });
+
+  await cluster.ask('lease/grant', { ID: 1, TTL: 600 });
+  await press('Locks', 'Enter', 'link');
+  await act('Revoke');
+  expect(await cluster.ask('lease/timetolive', { ID: 1 })).toMatchObject({ TTL: '-1' });
 });
 
 describe('what is shown is current, or marked as old', () => {
@@ -270,6 +294,8 @@ describe("a connected store's console", () => {
     const schedule = store.schedule('report', '0 0 29 2 *', fail, { attempts: 1 });
     onTestFinished(() => schedule.stop());
     const page = await pages.open(`${app.url}#/locks`);
+    await using _held = await store.acquire('printer');
+    await row(page, 'printer').getByRole('link', { name: store.core.instance }).waitFor();
     await row(page, 'report').getByRole('link', { name: store.core.instance }).waitFor();
     await button(page, 'Run now').click();
     await confirm(page, 'Run now');
@@ -290,29 +316,7 @@ describe("a connected store's console", () => {
       .queue('mails', undefined, { version: 3 })
       .push({ to: 'ada@example.com' }, { id: '7f3a-11', ...labels });
     const page = await pages.open(`${url}#/queues?queue=mails&state=failed`);
-    /** Reaches a control with the Tab key alone. */
-    const press = async (
-      name: string,
-      key = 'Enter',
-      role: 'button' | 'checkbox' | 'link' = 'button',
-    ) => {
-      const dialog = page.getByRole('dialog');
-      const target = ((await dialog.count()) > 0 ? dialog : page).getByRole(role, { name }).first();
-      await until(`the focus on ${name}`, async () => {
-        for (let tabs = 0; tabs < 100; tabs++) {
-          if (await target.evaluate((element) => element.matches(':focus'))) return true;
-          await page.keyboard.press('Tab');
-        }
-        return false;
-      });
-      await page.keyboard.press(key);
-    };
-    const act = async (name: string, confirmation = name) => {
-      await press(name);
-      await page.getByRole('dialog').waitFor();
-      await press(confirmation);
-      await page.getByRole('dialog').waitFor({ state: 'detached' });
-    };
+    const { press, act } = keyboardOf(page);
     const search = (text: string) =>
       page
         .getByLabel('Search items')
@@ -386,7 +390,7 @@ describe("a connected store's console", () => {
     });
     await flow.push(0, { id: 'a' });
     await page.goto(`${url}#/queues?queue=slow&id=a`);
-    await page.getByText('Running the step after “reserve”').waitFor();
+    await page.getByText('Running step “charge”').waitFor();
     first.resolve();
     await page.getByText('Running step “ship”').waitFor();
     second.resolve();
@@ -411,9 +415,11 @@ test('a login follows its permissions, keeps drafts, survives the loss of the qu
   await grant('read', 'team/b', 'team/n');
   const page = await pages.open(cluster.page('keys'));
   const logIn = async () => {
-    await page.getByLabel('User').fill('ada');
-    await page.getByLabel('Password').fill('ada');
-    await button(page, 'Log in').click();
+    await page.locator('.login input:focus').waitFor();
+    for (const key of ['Tab', 'Enter']) {
+      await page.keyboard.type('ada');
+      await page.keyboard.press(key);
+    }
   };
   await logIn();
   for (const name of ['team/b … team/n', /^team\/ ?1$/, /^m$/])
@@ -424,8 +430,13 @@ test('a login follows its permissions, keeps drafts, survives the loss of the qu
   await button(page, 'Edit').click();
   const draft = page.getByRole('textbox', { name: 'Value' });
   await draft.fill('a draft');
+  await button(page, 'New key').click();
+  const newKey = page.getByRole('dialog').getByLabel('Key', { exact: true });
+  await newKey.fill('a draft in a dialog');
   await call(api, 'change-password', { name: 'ada', password: 'ada' }, root);
   await logIn();
+  expect(await newKey.inputValue()).toBe('a draft in a dialog');
+  await confirm(page, 'Cancel');
   expect(await draft.inputValue()).toBe('a draft');
   await button(page, 'Cancel').click();
   await grant('read', '\0', '\0');
@@ -435,6 +446,17 @@ test('a login follows its permissions, keeps drafts, survives the loss of the qu
   expect(
     await page.getByRole('button', { name: /Retry|Discard|Pause|Push|New item/ }).count(),
   ).toBe(0);
+
+  const user = { name: 'ada', password: 'ada' };
+  store = connectStore({ ...patientStore, endpoints: cluster.processes.urls[0]!, user, logger });
+  const connected = await pages.open(`${(await application()).url}#/keys?key=team/m`);
+  await button(connected, 'Edit').waitFor();
+  await connected.getByRole('treeitem', { name: 'a', exact: true }).click();
+  await connected.getByRole('heading', { name: 'team/a' }).waitFor();
+  await connected.getByText('secret').waitFor();
+  expect(await connected.getByRole('button', { name: /Edit|Delete|Log out/ }).count()).toBe(0);
+  await connected.close();
+  await store.close();
 
   const token = await page.evaluate<string>("sessionStorage.getItem('quorate-token')");
   const other = await pages.open(cluster.page('keys', 1));

@@ -27,7 +27,7 @@ interface PagesProps<Item> {
 export function Pages<Item>({ pages, empty, children }: PagesProps<Item>) {
   const text = words.value;
   const { value, problem, cursors, setCursors } = pages;
-  const { items = [], next, total } = value ?? {};
+  const { items = [], next, total, totalIs } = value ?? {};
   // A disabled button would lose the keyboard's focus.
   const button = (label: string, to: readonly string[] | undefined) => (
     <button type="button" class="button" aria-disabled={!to} onClick={() => to && setCursors(to)}>
@@ -49,7 +49,7 @@ export function Pages<Item>({ pages, empty, children }: PagesProps<Item>) {
           <span class="soft">
             {text.page(cursors.length + 1)}
             {total !== undefined &&
-              ` · ${text.ofTotal(numberText(items.length), numberText(total))}`}
+              ` · ${text.ofTotal(numberText(items.length), boundText(total, totalIs))}`}
           </span>
         </div>
       )}
@@ -58,7 +58,11 @@ export function Pages<Item>({ pages, empty, children }: PagesProps<Item>) {
 }
 
 /** Says how much of a list within a row is left out. */
-export function Omitted({ list: { items, total } }: { readonly list: Listed<unknown> }) {
+export function Omitted({ list: { items, total, totalIs } }: { readonly list: Listed<unknown> }) {
   if (total <= items.length) return null;
-  return <li class="soft">{words.value.andMore(numberText(total - items.length))}</li>;
+  return <li class="soft">{words.value.andMore(boundText(total - items.length, totalIs))}</li>;
+}
+
+function boundText(count: number, bound: Paged<unknown>['totalIs']): string {
+  return bound === undefined ? numberText(count) : words.value.bounds[bound](numberText(count));
 }

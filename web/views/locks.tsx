@@ -14,7 +14,7 @@ export function Locks() {
   const job = route.value.details.get('job');
   return (
     <div class="stack">
-      {hasMember.value && <LockList />}
+      <LockList />
       <JobList />
       {job && <JobRuns key={job} name={job} />}
       {hasMember.value && <LeaseList />}

@@ -1,5 +1,5 @@
 /** The login form. */
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { Notice } from '../parts/basics.tsx';
 import { login } from '../state/session.ts';
 import { problemText } from '../words/problems.ts';
@@ -10,14 +10,21 @@ export function Login() {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');
   const [problem, setProblem] = useState('');
+  const [isBusy, setBusy] = useState(false);
+  const first = useRef<HTMLInputElement>(null);
+  useEffect(() => first.current?.focus(), []);
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
+    // A second session would replace the first, which then could not be logged out.
+    if (isBusy) return;
+    setBusy(true);
     setProblem('');
     try {
       await login(name, password);
     } catch (error) {
       setProblem(problemText(error));
     }
+    setBusy(false);
   };
   return (
     <form class="login" onSubmit={(event) => void submit(event)}>
@@ -28,7 +35,10 @@ export function Login() {
         <span class="label">{text.user}</span>
         <input
           class="input"
+          ref={first}
           autocomplete="username"
+          autocapitalize="none"
+          spellcheck={false}
           required
           value={name}
           onInput={(event) => setName(event.currentTarget.value)}
@@ -45,7 +55,7 @@ export function Login() {
           onInput={(event) => setPassword(event.currentTarget.value)}
         />
       </label>
-      <button class="button main" type="submit">
+      <button class="button main" type="submit" aria-disabled={isBusy}>
         {text.logIn}
       </button>
     </form>

@@ -40,6 +40,10 @@ export const en = {
   cancel: 'Cancel',
   close: 'Close',
   more: 'Show more',
+  bounds: {
+    'at-least': (count: string) => `at least ${count}`,
+    'at-most': (count: string) => `at most ${count}`,
+  },
   ofTotal: (shown: string, total: string) => `${shown} of ${total}`,
 
   present: (present: number, voters: number, needed: number) =>

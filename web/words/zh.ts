@@ -41,6 +41,7 @@ export const zh: Words = {
   cancel: '取消',
   close: '关闭',
   more: '显示更多',
+  bounds: { 'at-least': (count) => `至少 ${count}`, 'at-most': (count) => `至多 ${count}` },
   ofTotal: (shown, total) => `${shown} / ${total}`,
 
   present: (present, voters, needed) =>

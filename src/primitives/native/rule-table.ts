@@ -55,6 +55,7 @@ import { decideRace, markReruns, recordMapList, recordPatch } from '../workflow/
 import { cancelOrphan, onParentsTimer } from '../workflow/child-links.ts';
 import { readJournal } from '../workflow/journal-reads.ts';
 import { completeRun, continueRun } from '../workflow/run-endings.ts';
+import { noteSteps } from '../workflow/running-steps.ts';
 import { sendOrStart } from '../workflow/send-or-start.ts';
 import {
   readSteps,
@@ -88,8 +89,8 @@ const rules: readonly (readonly AnyRule[])[] = [
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],
   [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
   [reportStopping, whenStopped, deferRun, whenLaneReady, reportLostClaim],
-  [sendOrStart, recordMapList],
   [appendOutput, openOutput, readOutput],
+  [sendOrStart, recordMapList, noteSteps],
   [publish, lastOffset, readTopic, followTopic],
 ];
 

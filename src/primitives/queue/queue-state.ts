@@ -2,10 +2,12 @@
  * What a native queue stores about itself and about each item. The stored layout must stay
  * compatible.
  */
+
 import { assert } from '../../base/assert.ts';
 import { isolateShallow } from '../../base/prototypes.ts';
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
+import type { StepRef } from '../workflow/step-record.ts';
 import { storedError, storedTrace } from './item-texts.ts';
 import { type Traits, traitsOf } from './item-traits.ts';
 import type { Item, ItemState, RetryPolicy } from './lifecycle.ts';
@@ -155,6 +157,8 @@ export interface Claim {
   hasSurvived?: boolean;
   /** How often it has appended to the item's output. */
   appends?: number;
+  /** The slow steps that its worker reported last. Some may have ended since. */
+  steps?: readonly StepRef[];
 }
 
 export interface RecordItem extends Item {

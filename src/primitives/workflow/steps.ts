@@ -6,6 +6,7 @@
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import { outputOnResult } from '../output/item-events.ts';
+import { isUnseen } from '../queue/item-stamp.ts';
 import { storedInstance } from '../queue/item-texts.ts';
 import {
   claimRefShape,
@@ -311,12 +312,14 @@ export const resumeItem = rule({
 export const sendEvent = rule({
   name: 'send',
   since: 'always',
-  args: is.object({ ...eventFields, holding: is.optional(fenceShape) }),
-  needs: ({ idempotencyKey }) => ifGiven(idempotencyKey),
+  args: is.object({ ...eventFields, holding: is.optional(fenceShape), seen: is.optional(is.text) }),
+  needs: ({ idempotencyKey, seen }) =>
+    seen === undefined ? ifGiven(idempotencyKey) : 'item-stamps',
   run(view, event): boolean {
     const target = targetOf(view, event);
     checkFence(view, event.holding);
     const { layout, item, isRepeat } = target;
+    if (isUnseen(item, event.seen)) return false;
     if (item === undefined || isRepeat) return isRepeat;
     checkRoom(layout, item, 'events', eventSize(event));
     view.requireSpace();

@@ -6,7 +6,7 @@
 import type { Registry } from 'prom-client';
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { QuorateError } from '../../base/errors.ts';
-import type { Kv } from '../../kv/api.ts';
+import type { Kv, Permission } from '../../kv/api.ts';
 import type { BoardMemory } from '../../kv/store/read-leases/board.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import type { Member } from '../../member/member.ts';
@@ -94,6 +94,13 @@ export interface StoreMember {
   readonly leader: boolean;
   /** Whether the member votes. False for a learner. */
   readonly voter: boolean;
+}
+
+/** The user that a backend has logged in as. `everything` is true for root. */
+export interface BackendUser {
+  readonly name: string;
+  readonly everything: boolean;
+  readonly permissions: readonly Permission[];
 }
 
 /** A member in this process and its key-value service. */
@@ -207,6 +214,11 @@ export abstract class Backend {
   abstract readonly call: BackendCall;
   abstract watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
   abstract members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
+
+  /** Undefined unless the backend logs in to a cluster with access control. */
+  async user(_limits: AttemptLimits): Promise<BackendUser | undefined> {
+    return undefined;
+  }
 
   /** The local member, if the store is embedded. */
   get served(): Served | undefined {

@@ -43,20 +43,26 @@ export async function storedMachines(
   core: Core,
   { after, limit = listedMachinesMax }: { after?: string | undefined; limit?: number } = {},
 ): Promise<StoredMachine[]> {
-  const { key, rangeEnd: end } = rangeOf(machinesPrefix);
   const machines: StoredMachine[] = [];
-  let from = after === undefined ? key : rangeOf(prefixOf(after)).rangeEnd;
-  while (machines.length < limit) {
-    const [kv] = (await core.client.range(rangeRequest(from, { end, limit: 1, keysOnly: true })))
-      .kvs;
-    if (kv === undefined) break;
-    const name = latin1(kv.key, key.length).split('/')[0]!;
-    const prefix = `${machinesPrefix}${name}/`;
-    const machine = await describe(core, prefix);
-    if (machine !== undefined) machines.push({ name: nameOfWire(name), ...machine });
-    from = rangeOf(prefix).rangeEnd;
+  for await (const name of machineNames(core, after)) {
+    const machine = await describe(core, `${machinesPrefix}${name}/`);
+    if (machine !== undefined && machines.push({ name: nameOfWire(name), ...machine }) >= limit)
+      break;
   }
   return machines;
+}
+
+/** The names on the wire. Each takes one request. */
+export async function* machineNames(core: Core, after?: string): AsyncGenerator<string, void> {
+  const { key, rangeEnd: end } = rangeOf(machinesPrefix);
+  for (let from = after === undefined ? key : rangeOf(prefixOf(after)).rangeEnd; ;) {
+    const request = rangeRequest(from, { end, limit: 1, keysOnly: true });
+    const [kv] = (await core.client.range(request)).kvs;
+    if (kv === undefined) return;
+    const name = latin1(kv.key, key.length).split('/')[0]!;
+    yield name;
+    from = rangeOf(`${machinesPrefix}${name}/`).rangeEnd;
+  }
 }
 
 /** @param from the `next` of the previous page */

@@ -56,6 +56,7 @@ export interface AttemptOwner {
   readonly abandonAfterMs: number;
   readonly listeners: Listeners;
   readonly oldCode: OldCode;
+  readonly slowSteps: { start(): void };
   readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
   /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(attempt: ItemAttempt): void;
@@ -286,6 +287,10 @@ export class ItemAttempt implements TimedAttempt {
   renewed(): void {
     this.progressMs = this.context.core.clock.monotonicMs();
     if (this.undecided) this.#timing.restart(this.context.policy.visibilityMs);
+  }
+
+  stepStarted(): void {
+    this.#owner.slowSteps.start();
   }
 
   keepClaim(): void {

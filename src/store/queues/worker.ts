@@ -25,6 +25,7 @@ import { KeyScan } from './key-scan.ts';
 import { LongAttempts } from './long-attempts.ts';
 import { expiredText, OldCode } from './old-code.ts';
 import { untilReady } from './ready-wait.ts';
+import { SlowSteps } from './slow-steps.ts';
 import type { Listeners } from './work-options.ts';
 import type { WorkerSignals } from './worker-signals.ts';
 
@@ -47,6 +48,7 @@ export class Worker implements AttemptOwner {
   readonly keptRuns: AttemptOwner['keptRuns'] = new KeptRuns();
   readonly listeners: Listeners;
   readonly oldCode: OldCode;
+  readonly slowSteps: SlowSteps;
   readonly #concurrency: LiveConcurrency;
   readonly #quit: CancelController;
   readonly #stop: CancelController;
@@ -85,6 +87,7 @@ export class Worker implements AttemptOwner {
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
     this.#longAttempts = new LongAttempts(context, this.#attempts);
+    this.slowSteps = new SlowSteps(context, this.#attempts);
     this.#scan = new KeyScan(context, quit);
   }
 
@@ -134,6 +137,7 @@ export class Worker implements AttemptOwner {
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
     this.#longAttempts.stop();
+    this.slowSteps.stop();
     core.work.attempts.delete(this.#handlers);
     for (const { work } of this.#handlers) core.work.abandon(work);
     unregister();

@@ -3,7 +3,6 @@
 import { checkNumber, countOfWire } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readOptions, wrongValue } from '../../base/known-options.ts';
-import { hasCode } from '../backends/calls/failures.ts';
 import { escaped, keyBytes } from '../backends/key-layout.ts';
 import { idText, ifGiven } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
@@ -91,12 +90,7 @@ export class Schedules<Value, Given = Value> {
   /** Stops pushing until `resume()`, also in a full store. Items that were pushed stay. @returns whether the schedule exists */
   async pause(id: string, options: WriteOptions = {}): Promise<boolean> {
     const edit: Edit = (old) => old && { ...old, record: afterPause(old.record) };
-    try {
-      return await this.#change(id, options, edit);
-    } catch (error) {
-      if (!hasCode(error, 'no-space')) throw error;
-      return this.#table.updateWhenFull(scheduleIdOf(id), options, edit);
-    }
+    return this.#table.updateEvenIfFull(scheduleIdOf(id), options, edit);
   }
 
   /** Undoes `pause()`, and goes on with the first time from now. @returns whether the schedule exists */

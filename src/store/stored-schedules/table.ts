@@ -9,6 +9,7 @@
  * | `lead/…` | as for locks: the election of the worker that pushes |
  */
 import { compareBytes, prefixEnd } from '../../base/compare-bytes.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { latin1 } from '../../base/latin1.ts';
@@ -89,7 +90,12 @@ export class ScheduleTable {
   }
 
   /** For an edit that adds no data. Only a fenced write may exceed the quota, and any key can be its fence. */
-  async updateWhenFull(id: string, options: WriteOptions, edit: Edit): Promise<boolean> {
+  async updateEvenIfFull(id: string, options: WriteOptions, edit: Edit): Promise<boolean> {
+    try {
+      return await this.update(id, options, edit);
+    } catch (error) {
+      if (!hasCode(error, 'no-space')) throw error;
+    }
     const { signal, timeoutMs } = options;
     const entry = await this.records.entry(id, { signal, timeoutMs });
     if (entry === undefined) return false;
@@ -123,6 +129,11 @@ export class ScheduleTable {
   /** The records in the order of their ids. */
   page(range: PageRange, options: CallOptions): Promise<Entry<Stored>[]> {
     return pageOf(this.records, range, options);
+  }
+
+  async count(prefix: string): Promise<number> {
+    const { key, rangeEnd: end } = this.records.part().ranges.range({ prefix });
+    return (await this.#core.client.range(rangeRequest(key, { end, countOnly: true }))).count;
   }
 
   /** The entries of the index after one. An empty id precedes all entries of its time. */

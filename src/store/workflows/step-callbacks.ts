@@ -64,6 +64,9 @@ export class StepCallbacks {
   #started = 0;
   #yielded = 0;
   #progressMs = Number.NEGATIVE_INFINITY;
+  /** `#started` at the last two calls of {@link StepCallbacks.checkSlow}. */
+  #checked = 0;
+  #checkedBefore = 0;
   /** The latest `run.postpone()` that any step up to this `number` may have called. */
   #stray: { readonly number: number; readonly delayMs: number } | undefined;
   /** The running steps in whose context it was called, with the latest `number` by then. */
@@ -84,6 +87,21 @@ export class StepCallbacks {
 
   isRunning(call: Call): boolean {
     return this.#running.has(call);
+  }
+
+  /**
+   * Call it at intervals. `slow` lists the running steps without a record, if one of them has just lasted
+   * a whole interval. `hasNew` says whether one may have by the next call.
+   */
+  checkSlow(): { slow: StepRef[]; hasNew: boolean } {
+    const [before, checked] = [this.#checkedBefore, this.#checked];
+    [this.#checkedBefore, this.#checked] = [checked, this.#started];
+    const running = [...this.#running].filter(([{ key }]) => !this.#records.get(key));
+    const isDue = running.some(([, { number }]) => number > before && number <= checked);
+    return {
+      slow: isDue ? running.map(([{ ref }]) => ref) : [],
+      hasNew: running.some(([, { number }]) => number > checked),
+    };
   }
 
   /** Whether a caller's context is that of a running step which is still needed. One that has ended may have lent it. */
@@ -226,6 +244,7 @@ export class StepCallbacks {
         cancelTimeout = after(clock, policy.timeoutMs, onTimer);
         host.keepClaim();
       }
+      host.stepStarted();
       this.#events.onStart();
       try {
         const postpone = (delayMs: number): void => {

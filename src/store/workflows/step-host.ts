@@ -31,6 +31,7 @@ export interface StepHost extends OutputHost {
   fail(error: unknown): void;
   /** Ends the attempt, and starts the item again with this payload and no steps. */
   continueAsNew(body: Uint8Array): void;
+  stepStarted(): void;
   /** The run is working, so the claim must not time out. */
   keepClaim(): void;
   /** Makes the claim outlast a step's own timeout. Await the promise, if any, before the step starts. */

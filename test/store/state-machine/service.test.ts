@@ -115,6 +115,7 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ['fail', { ...held, policy, error: '' }, writeQueue],
     ['release', { ...held, delayMs: 0 }, writeQueue],
     ['progress', held, writeQueue],
+    ['steps-running', { ...held, steps: [] }, writeQueue],
     ['extend', { ...held, durationMs: 1 }, writeQueue],
     ['queue-hook-trim', { queue: 'q', state: 'failed', calls: 'waiting' }, writeQueue],
     ['step', { ...held, step: { kind: 'step', name: '', occurrence: 0 } }, writeQueue],

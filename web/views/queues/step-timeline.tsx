@@ -17,17 +17,18 @@ export function ItemLink({ item: { queue, id } }: { readonly item: ItemRef }) {
   return <a href={linkTo('queues', { queue, id })}>{`${queue} / ${id}`}</a>;
 }
 
-export const titleOf = ({ branch, name }: StepDetails): string =>
+export const titleOf = ({ branch, name }: Pick<StepDetails, 'branch' | 'name'>): string =>
   branch === undefined ? name : `${branch} › ${name}`;
 
-/** The start of a step's first attempt is not recorded, so that one is known only by the step before it. */
+/** Until its worker reports it, a step's first attempt is known only by the step before it. */
 export function CurrentStep({ item }: { readonly item: ItemDetails }) {
   const text = words.value;
-  const { state, steps, resumedMs = 0, nowMs } = item;
-  if (state !== 'running' || steps.length === 0) return null;
-  const running = steps.filter(({ isRunning }) => isRunning);
-  if (running.length > 0)
-    return <Notice>{text.runningStep(running.map(titleOf).join(', '))}</Notice>;
+  const { state, steps, runningSteps, resumedMs = 0, nowMs } = item;
+  if (state !== 'running') return null;
+  const { items, total } = runningSteps;
+  const names = items.map(titleOf).join(', ') + (total > items.length ? ', …' : '');
+  if (total > 0) return <Notice>{text.runningStep(names)}</Notice>;
+  if (steps.length === 0) return null;
   const last = steps.reduce((a, b) => ((b.endedMs ?? 0) >= (a.endedMs ?? 0) ? b : a));
   if (last.endedMs === undefined) return null;
   const tookMs = nowMs - Math.max(last.endedMs, resumedMs);

@@ -9,6 +9,7 @@ import {
   type AttemptLimits,
   Backend,
   type BackendPorts,
+  type BackendUser,
   type BackendWatch,
   type StoreMember,
   type WatchedRange,
@@ -18,6 +19,7 @@ import { etcdCalls } from './etcd-calls.ts';
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
 import { etcdSnapshot } from './etcd-snapshot.ts';
+import { etcdUser } from './etcd-user.ts';
 import { EtcdWatch } from './etcd-watch.ts';
 import { WatchStreams } from './etcd-watch-streams.ts';
 
@@ -37,10 +39,12 @@ export class EtcdBackend extends Backend {
   readonly call = etcdCalls((_, method, request, limits) =>
     this.#connections.unary(method, request, callOf(limits)),
   );
+  readonly #userName: string | undefined;
   #isQuorate = false;
 
   constructor(ports: EtcdPorts & BackendPorts, target: EtcdTarget) {
     super(ports);
+    this.#userName = target.user?.name;
     this.#connections = new EtcdConnections(ports, target);
     this.#watchStreams = new WatchStreams({ connections: this.#connections, clock: ports.clock });
   }
@@ -69,6 +73,11 @@ export class EtcdBackend extends Backend {
       leader,
       voter,
     }));
+  }
+
+  override async user(limits: AttemptLimits): Promise<BackendUser | undefined> {
+    if (this.#userName === undefined) return undefined;
+    return etcdUser(this.#connections, this.#userName, callOf(limits));
   }
 
   override async alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {

@@ -367,7 +367,7 @@ export class EntryGenerator {
       below: (count) => this.below(count),
     }),
     ['resume', () => [{ queue: this.#queue(), id: this.#id(), lingerMs: this.#duration() }]],
-    ['send', () => [this.#event()]],
+    ['send', () => [{ ...this.#event(), seen: this.#newer(this.#text) }]],
     ['send-or-start', () => [{ ...this.#event(), start: this.#push() }, 1]],
     [
       'retry',

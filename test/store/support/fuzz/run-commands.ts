@@ -104,6 +104,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
         },
       ],
     ],
+    ['steps-running', () => [{ ...held(), steps: some(step) }]],
     ['patch', () => [{ ...marker('patch'), isPatched: below(2) > 0 }]],
     [
       'reruns',
