@@ -30,6 +30,23 @@ function handled(write: Promise<void>): Promise<void> {
   return write;
 }
 
+/** A write whose value the format may reject. Its caller can catch that and go on, but not miss it. */
+class CheckedWrite extends Promise<void> {
+  static override readonly [Symbol.species] = Promise;
+  isObserved = false;
+
+  constructor(write: Promise<void>) {
+    super((resolve) => resolve(write));
+    void super.then(undefined, ignore);
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: `await` and `catch()` call it.
+  override then<A, B>(...handlers: Parameters<typeof Promise.prototype.then<A, B>>) {
+    this.isObserved = true;
+    return super.then<A, B>(...handlers);
+  }
+}
+
 export class ClaimOutput extends OutputBuffer {
   /** The writers that have chunks, by name, until their step is recorded or they are given up. */
   readonly unrecorded = new Map<string, OutputWriter>();
@@ -62,6 +79,8 @@ export class OutputWriter implements Source {
   #half = '';
   /** Keeps chunks in order if their format is asynchronous. It never rejects. */
   #encoding: Promise<unknown> | undefined;
+  /** The writes that the format has rejected. One that nobody has observed fails the attempt. */
+  readonly #invalid: { readonly write: CheckedWrite; readonly error: unknown }[] = [];
 
   constructor(host: OutputHost, call?: Caller) {
     this.#host = host;
@@ -75,7 +94,7 @@ export class OutputWriter implements Source {
 
   /** False in a job without output. */
   get needsFlush(): boolean {
-    return (this.#host.output ?? this.failure) !== undefined;
+    return (this.#host.output ?? this.failure ?? this.#invalid[0]) !== undefined;
   }
 
   write(value: unknown): Promise<void> {
@@ -89,20 +108,25 @@ export class OutputWriter implements Source {
       const chunk = outputFormat === text ? this.#wholeCharacters(value) : value;
       encoded = encodeForCall(outputFormat, chunk, core.executor.cluster);
     } catch (error) {
-      return Promise.reject(error);
+      const write = new CheckedWrite(Promise.reject(error));
+      this.#addInvalid(write, error);
+      return write;
     }
     host.output ??= new ClaimOutput(host);
     if (this.#encoding === undefined && ArrayBuffer.isView(encoded)) return this.#add(encoded);
     const earlier = this.#encoding;
     const ready = Promise.all([encoded, earlier]);
-    const written: Promise<void> = ready.then(([bytes]) =>
-      this.#add(bytes).catch((error: unknown) => {
-        handled(written);
-        throw error;
-      }),
-    );
-    this.#encoding = ready.then(ignore, () => earlier);
-    return written;
+    const write = new CheckedWrite(ready.then(([bytes]) => this.#add(bytes)));
+    this.#encoding = ready.then(ignore, (error: unknown) => {
+      this.#addInvalid(write, error);
+      return earlier;
+    });
+    return write;
+  }
+
+  #addInvalid(write: CheckedWrite, error: unknown): void {
+    if (this.#invalid.at(-1)?.write.isObserved) this.#invalid.pop();
+    this.#invalid.push({ write, error });
   }
 
   /** Text that is cut at any length can end inside a surrogate pair. That half moves to the next chunk. */
@@ -168,6 +192,7 @@ export class OutputWriter implements Source {
     const { output } = this.#host;
     if (this.#encoding !== undefined) await this.#encoding;
     await output?.flush();
+    this.failure ??= this.#invalid.find(({ write }) => !write.isObserved);
     if (this.#half !== '')
       this.failure ??= {
         error: new QuorateError(

@@ -285,6 +285,20 @@ it('keeps the order of writes with an asynchronous format, and rejects an invali
   expect([t.live.log, t.seen]).toEqual([[0, 2, 3, 'end completed'], ['unsupported-value']]);
 });
 
+it.each([
+  ['at once', text],
+  ['later', { ...text, encode: async (value: string) => text.encode(value) }],
+])('fails an attempt whose format rejects an unawaited write %s', async (_, output) => {
+  const t = rig('native', { output, attempts: 1 });
+  for (const count of [1, 3]) await t.queue.push(count, { id: `${count}` });
+  void t.queue.work((count, run) => {
+    for (const part of [undefined, 'a', 'b'].slice(0, Number(count))) void run.output.write(part);
+  });
+  await t.pass(100);
+  for (const id of ['1', '3'])
+    expect((await t.queue.get(id))!.error).toContain('expected a string');
+});
+
 it.each([text, json<string>()])('carries empty text, and half a character', async (output) => {
   const t = rig('native', { output });
   await t.queue.push(0, { id: 'a' });
