@@ -1,18 +1,19 @@
 /** `quorate queue output`. A pipe cannot take text back, so it gets only the final text, or the events. */
 import { printable } from '../base/printable.ts';
 import { chunkText, payloadOf } from '../operator/queues.ts';
+import { type StoredChunk, storedChunks } from '../store/output/output-reader.ts';
 import { bytes, type OutputEvent, QuorateError, type Store } from '../store.ts';
 
 /** @throws QuorateError `item-not-found`, `item-failed`, `item-cancelled` */
 export async function followOutput(store: Store, name: string, id: string, isJson: boolean) {
-  const queue = store.queue(name, bytes, { output: bytes });
+  const queue = store.queue(name, bytes, { output: storedChunks });
   const isLive = !isJson && process.stdout.isTTY;
   let kept: { writer: string; text: string }[] = [];
   const keptText = (): string => kept.map(({ text }) => text).join('');
 
-  function take(event: OutputEvent<Uint8Array>): void {
+  function take(event: OutputEvent<StoredChunk>): void {
     if (isJson) {
-      const value = event.type === 'chunk' ? payloadOf(event.value) : undefined;
+      const value = event.type === 'chunk' ? payloadOf(event.value.bytes) : undefined;
       console.log(JSON.stringify({ ...event, value: value?.text, encoding: value?.encoding }));
     } else if (event.type === 'chunk') {
       const text = chunkText(event.value).replace(/\r\n|[^\t\n\r]+|\r/g, (part) =>

@@ -1,14 +1,22 @@
 /** One page of an item's output, as text. */
 import { hasCode } from '../base/has-code.ts';
 import { chunkText } from '../operator/queues.ts';
-import { bytes } from '../store/keys/formats.ts';
-import { Follower, startCursor } from '../store/output/output-reader.ts';
+import {
+  Follower,
+  type StoredChunk,
+  startCursor,
+  storedChunks,
+} from '../store/output/output-reader.ts';
 import { withStore } from './caller-store.ts';
 import { placeOf } from './item-action-calls.ts';
 import type { OutputChanges } from './queue-protocol.ts';
 
 export const itemOutput = withStore('read', async (fields, core): Promise<OutputChanges> => {
-  const context = { ...placeOf(fields, core), name: fields.text('queue'), outputFormat: bytes };
+  const context = {
+    ...placeOf(fields, core),
+    name: fields.text('queue'),
+    outputFormat: storedChunks,
+  };
   const after = fields.optionalText('after') ?? startCursor;
   const follower = new Follower(context, fields.text('id'), after);
   const changes: OutputChanges['changes'] = [];
@@ -17,7 +25,7 @@ export const itemOutput = withStore('read', async (fields, core): Promise<Output
     for await (const event of follower.eventsIn(page)) {
       if (event.type === 'reset') changes.push({ writer: event.writer });
       if (event.type === 'chunk')
-        changes.push({ writer: event.writer, text: chunkText(event.value as Uint8Array) });
+        changes.push({ writer: event.writer, text: chunkText(event.value as StoredChunk) });
     }
     return { changes, cursor: follower.cursor, hasMore: page.value?.isCut === true };
   } catch (error) {

@@ -5,6 +5,7 @@ import { sendEvent } from '../primitives/workflow/steps.ts';
 import { strictText, wireName } from '../store/backends/key-layout.ts';
 import type { RetryOptions } from '../store/items/options.ts';
 import { bytes } from '../store/keys/formats.ts';
+import type { StoredChunk } from '../store/output/output-reader.ts';
 import { describeEvent } from '../store/queues/describe-event.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Core } from '../store/runtime/core.ts';
@@ -22,10 +23,11 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
   }
 }
 
-/** A chunk of any format: a JSON string's text, a line for other JSON or for base64, and other text as it is. */
-export function chunkText(bytes: Uint8Array): string {
+/** A JSON string's text, a line for other JSON or for base64, and raw or other text as it is. */
+export function chunkText({ bytes, isRaw }: StoredChunk): string {
   const { encoding, text } = payloadOf(bytes);
   if (encoding === 'base64') return `base64:${text}\n`;
+  if (isRaw) return text;
   try {
     const value: unknown = JSON.parse(text);
     if (JSON.stringify(value) !== text) return text;

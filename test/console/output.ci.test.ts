@@ -1,7 +1,7 @@
 /** An item's output in the console, and in `quorate queue output`. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { nativeRequired } from '../../src/primitives/view.ts';
-import { bytes, memoryStore, type Store } from '../../src/store.ts';
+import { bytes, type Format, json, memoryStore, type Store, text } from '../../src/store.ts';
 import { freePort } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
@@ -71,7 +71,7 @@ test('the command prints any format, and exits with 1 unless the item completes'
   const unknown = command(['raw', 'b', '--timeout=60s', ...flags]);
   const down = command(['raw', 'a', '--timeout=1s', '--member', `127.0.0.1:${await freePort()}`]);
   for (const each of [failed, unknown, down]) expect(await each.ended(), each.log).toBe(1);
-  expect(failed.log).toContain('{"a":1}\nplain 42 base64:/w==\n');
+  expect(failed.log).toContain('{"a":1}plain 42 base64:/w==\n');
   expect(failed.log).toContain('(item-failed)');
   expect(unknown.log).toContain('(item-not-found)');
 });
@@ -82,6 +82,21 @@ test('the console shows no error for a cluster that has no outputs yet', async (
   const url = await mount(store);
   vi.spyOn(store.core.executor.cluster, 'require').mockRejectedValue(nativeRequired('output'));
   expect(await call(url, 'item-output', { queue: 'q', id: 'a' })).toEqual({ changes: [{}] });
+});
+
+test.each([
+  ['text', text, '"a"42'],
+  ['JSON', json(), '"a"42'],
+  ['JSON with numbers', json(), 'a42\n', ['a', 42]],
+])('the console shows %s as it was written', async (_, output, shown, chunks = ['"a"', '42']) => {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  const queue = store.queue('q', json(), { output: output as Format<unknown> });
+  void queue.work((_, run) => Promise.all(chunks.map(run.output.write)));
+  const id = await queue.push(null);
+  await queue.result(id);
+  const { changes } = await call(await mount(store), 'item-output', { queue: 'q', id });
+  expect((changes as { text: string }[]).map(({ text }) => text).join('')).toBe(shown);
 });
 
 const pages = browserPages();

@@ -58,6 +58,8 @@ export interface Head {
   /** For each race whose winner has failed, the losers that a retry could make win. A completion voids them. */
   spared?: Record<string, string[]>;
   readonly epochs: Epoch[];
+  /** Its format is `text` or `bytes`, so tools must not take a chunk for JSON. */
+  isRaw?: boolean | undefined;
   end?: { readonly state: FinishedState; readonly atMs: number } | undefined;
 }
 

@@ -43,6 +43,7 @@ const appendShape = is.object({
   runs: is.list(
     is.tuple(writerShape, (list): list is readonly number[] => isLengths(list) && list.length > 0),
   ),
+  isRaw: is.optional(is.flag),
 });
 export type Append = is.Infer<typeof appendShape>;
 
@@ -70,6 +71,7 @@ export const appendOutput = rule({
     if (log.head === undefined && (item.output === 'recorded' || runs.length === 0)) return 0;
     item.output ??= 'written';
     if (appends === 0 || log.head === undefined) log.beginEpoch();
+    log.edit().isRaw = args.isRaw;
     log.void(voided);
     let offset = 0;
     for (const [writer, lengths] of runs) {
@@ -132,6 +134,7 @@ export interface OutputPage {
   readonly resets: (readonly [mark: string, writer: string])[];
   readonly mark: string;
   readonly runs: Run[];
+  readonly isRaw: boolean | undefined;
   /** Whether the output has more chunks. */
   isCut: boolean;
   end?: { readonly state: FinishedState; readonly position: number } | undefined;
@@ -157,6 +160,7 @@ export const readOutput = rule({
       resets: resets ?? [],
       mark: head?.epochs.at(-1)?.mark ?? noMark,
       runs: [],
+      isRaw: head?.isRaw,
       isCut: false,
     };
     if (head !== undefined) attachRuns(log, page.restarts ? 0 : position, page);

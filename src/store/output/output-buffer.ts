@@ -13,6 +13,7 @@ import {
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { hasCode, isTransient, mayBeApplied } from '../backends/calls/failures.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import * as formats from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { perStore } from '../runtime/per-store.ts';
@@ -180,14 +181,15 @@ export class OutputBuffer {
 
   async #append(voids: readonly Entry[], chunks: readonly Entry[]): Promise<void> {
     const host = this.#host;
-    const { core, queue } = host.context;
+    const { core, queue, outputFormat } = host.context;
     const runs: [string, number[]][] = [];
     for (const { source, bytes } of chunks) {
       if (runs.at(-1)?.[0] !== source.name) runs.push([source.name, []]);
       runs.at(-1)![1].push(bytes!.length);
     }
     const names = voids.map(({ source }) => source.name);
-    const args: Append = { queue, claim: this.claim, voids: names, runs };
+    const isRaw = outputFormat === formats.text || outputFormat === formats.bytes || undefined;
+    const args: Append = { queue, claim: this.claim, voids: names, runs, isRaw };
     const blobs = [joinBytes(chunks.map(({ bytes }) => bytes!))];
     const isFinal = (error: unknown): boolean => !isTransient(error) && !mayBeApplied(error);
     const task = { action: 'write the output of a job', fields: host.logFields, isFinal };

@@ -15,7 +15,7 @@ import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection, isTransient } from '../backends/calls/failures.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { decoded } from '../keys/formats.ts';
+import { bytes, decoded, type Format } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { deliveryUs } from '../runtime/delivery-budget.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
@@ -35,6 +35,19 @@ const cursorPattern = /^([0-9a-z.]{1,32})-(\d{1,15})(?:-(?:completed|failed|canc
 const staleRetryMs = 100;
 const pollsOf = perStore(() => new SharedPolls<Page>());
 const laneOf = perStore(({ clock }) => new Lane(clock));
+
+/** A chunk as it is stored. `isRaw`: its format is `text` or `bytes`. */
+export interface StoredChunk {
+  readonly bytes: Uint8Array;
+  readonly isRaw: boolean;
+}
+
+const storedAs = (isRaw: boolean): Format<StoredChunk, Uint8Array> => ({
+  encode: bytes.encode,
+  decode: (bytes) => ({ bytes, isRaw }),
+});
+/** The output format of tools, which don't know the queue's. */
+export const storedChunks = storedAs(false);
 
 /** Counts whole pages, so that the readers of one output stay at one cursor, and share their poll. */
 function costUsOf({ value, blobs }: Page): number {
@@ -100,6 +113,7 @@ export class Follower {
   async *eventsIn({ value: page, blobs }: Page): AsyncGenerator<OutputEvent<unknown>, void> {
     if (page === null) return;
     const { name, outputFormat } = this.#context;
+    const format = page.isRaw && outputFormat === storedChunks ? storedAs(true) : outputFormat;
     const subject = `the output of ${name}/${this.#id}`;
     const moveTo = (cursor: string): string => {
       this.cursor = cursor;
@@ -113,7 +127,7 @@ export class Follower {
       for (const length of lengths) {
         const bytes = blobs[at]!.subarray(offset, offset + length);
         offset += length;
-        const value = await decoded(outputFormat, subject, bytes);
+        const value = await decoded(format, subject, bytes);
         yield { type: 'chunk', cursor: moveTo(`${page.mark}-${++position}`), writer, value };
       }
     }

@@ -37,7 +37,12 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
   // The lengths match the blob only sometimes, because its size is picked later.
   const lengths = () => [[0], [1, 2], [3], [10, 30], [1_500]][below(5)];
   const append = (): [unknown, number] => [
-    { ...writing(), voids: some(writer), runs: below(8) ? [[writer(), lengths()]] : [] },
+    {
+      ...writing(),
+      voids: some(writer),
+      runs: below(8) ? [[writer(), lengths()]] : [],
+      isRaw: true,
+    },
     1,
   ];
   return [
