@@ -11,7 +11,7 @@ const priceMax = 200;
 const turnsMax = 5;
 // Without `execute`, the SDK leaves each call to the workflow.
 const tools = { sendEmail: tool({ inputSchema: z.object({ to: z.email(), text: z.string() }) }) };
-const statuses = { 'no-credits': 402, 'item-exists': 202 };
+const statuses = { 'no-credits': 402, 'item-exists': 202, 'writes-lost': 503 };
 
 /** Replace this stub with a call to your mail provider. The key lets it recognize a repeat. */
 const sendEmail = ({ to }, key) => console.log(`mailing ${to} with idempotency key ${key}`);
@@ -49,11 +49,16 @@ async function speak(model, messages, { output, signal }) {
   return { said: await reply.responseMessages, calls };
 }
 
-async function callIfApproved(run, approval, { toolCallId, toolName, input }) {
-  await run.step('request', ({ output }) => output.write({ approval, toolName, input }));
+async function callIfApproved(store, run, { toolCallId, toolName, input }) {
+  const approval = await run.step('request', async ({ output }) => {
+    const approval = crypto.randomUUID();
+    await output.write({ approval, toolName, input });
+    return approval;
+  });
   const isApproved = await run.waitFor(`approval ${approval}`, { timeoutMs: 3_600_000 });
   const outcome = isApproved ? 'sent' : 'denied';
   await run.step('call', async ({ id, output }) => {
+    await store.flush(); // no recovery can now take the approval back
     if (isApproved) await sendEmail(input, id);
     await output.write({ approval, outcome });
   });
@@ -67,7 +72,10 @@ export async function chat(store, model) {
 
   /** A piece of text costs a credit. That of an interrupted attempt is no longer in the output. */
   async function charge({ id }) {
-    const { chunks } = await answers.outputSoFar(id);
+    const { chunks } = await answers.outputSoFar(id).catch((error) => {
+      if (error.code === 'item-not-found') return { chunks: [] }; // an operator has deleted it
+      throw error;
+    });
     await credits.commands.settle({ id, price: chunks.filter(({ value }) => value.text).length });
   }
   async function answer(prompt, run) {
@@ -76,8 +84,7 @@ export async function chat(store, model) {
       const { said, calls } = await run.step('speak', (step) => speak(model, messages, step));
       if (calls.length === 0) break;
       const content = [];
-      for (const call of calls)
-        content.push(await callIfApproved(run, `${turn}.${content.length}`, call));
+      for (const call of calls) content.push(await callIfApproved(store, run, call));
       messages.push(...said, { role: 'tool', content });
     }
     await run.step('charge', () => charge(run));
@@ -91,6 +98,8 @@ export async function chat(store, model) {
     setCookie(c, 'user', c.get('user'), { httpOnly: true, sameSite: 'Lax' });
     return next();
   });
+  // A change is confirmed only when it would survive the loss of every replica.
+  app.on(['PUT', 'DELETE'], '/answers/*', (_, next) => store.flush(next));
   // The browser chooses the key, so it can repeat a request. It reaches only its user's answers.
   const idOf = (c) => `${c.get('user')}:${c.req.param('key')}`;
   app.put('/answers/:key', async (c) => {
@@ -104,7 +113,7 @@ export async function chat(store, model) {
   app.put('/answers/:key/:approval/:choice{approve|deny}', async (c) => {
     const { approval, choice } = c.req.param();
     const event = [`approval ${approval}`, choice === 'approve', { idempotencyKey: approval }];
-    return c.json(await store.flush(() => answers.send(idOf(c), ...event)));
+    return c.json(await answers.send(idOf(c), ...event));
   });
   app.get('/credits', (c) => eventStream(credits.live.balance(c.get('user')), c.req.raw));
   app.onError((error, c) => {

@@ -135,6 +135,33 @@ test('on memoryStore(), a failed answer is free, and a client that leaves frees 
   expect(output).toContain('got /failed/\ngot /data: 1000/');
 });
 
+test('on memoryStore(), a question and a Stop are flushed, and a purged question is free', () => {
+  const output = app.runScript(`
+    import { memoryStore } from 'quorate/store';
+    import { chat } from './chat.mjs';
+    import { mockModel } from './original-model.mjs';
+
+    const store = memoryStore();
+    const flush = store.flush.bind(store);
+    store.flush = (write) => flush(write).then(() => console.log('flushed'));
+    const app = await chat(store, mockModel());
+    const request = (method, path, body) => app.request(path, { method, body, headers: { cookie: 'user=ada' } });
+    const answers = store.queue('answers');
+    await answers.pause();
+    for (const key of ['a', 'b']) console.log((await request('PUT', '/answers/' + key, 'hello')).status);
+    console.log((await request('DELETE', '/answers/a')).status);
+    await answers.purge('waiting');
+    await answers.resume();
+    await store.advance(1_000);
+    for await (const part of (await request('GET', '/credits')).body.pipeThrough(new TextDecoderStream()))
+      if (part.startsWith('data')) {
+        console.log(part);
+        break;
+      }
+    await store.close();`);
+  expect(output).toContain('flushed\n202\nflushed\n202\nflushed\n200\ndata: 1000');
+});
+
 test('an answer is right after a rolling deploy', async () => {
   const page = await halfAnswered();
   const { producer } = app;
