@@ -20,14 +20,15 @@ function cluster() {
       for (const { apply, isBehind } of members) if (!isBehind) apply({ command });
     },
   };
-  function start() {
+  function start({ revision = 1, behindMs = 0 } = {}) {
     const member = { apply(_: { command: Command }) {}, installSnapshot() {}, isBehind: false };
     const machine = {
+      model: { revision },
       rules: { enabled: true, revision: 1, user: () => ({ passwordHash }) },
       onApplied: (apply: typeof member.apply) => Object.assign(member, { apply }),
       onReplaced: (installSnapshot: () => void) => Object.assign(member, { installSnapshot }),
     };
-    const clock = { wallMs: () => ++nowMs };
+    const clock = { wallMs: () => ++nowMs - behindMs };
     const sessions = new ConsoleSessions({ proposer, machine, clock, crypto } as never);
     for (const command of log) member.apply({ command });
     members.push(member);
@@ -61,4 +62,13 @@ it('a recovery that replays a login and has lost its logout does not revive the 
   const recovered = start();
   expect(await recovered.accepts(token)).toBe('invalid-auth-token');
   expect(await recovered.accepts(await recovered.logIn())).toBe(true);
+});
+
+it('a restore ends every session, whatever the clocks say', async () => {
+  const { start } = cluster();
+  const token = await start().logIn();
+  expect(await start({ behindMs: 1_000 }).accepts(token)).toBe(true);
+  expect(await start({ behindMs: 1_000, revision: 1e11 }).accepts(token)).toBe(
+    'invalid-auth-token',
+  );
 });

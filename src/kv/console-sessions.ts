@@ -6,7 +6,9 @@
  * never leaves the log. A member knows no session from before its start or its latest snapshot, because
  * it may miss the end of one: a snapshot skips entries, and a recovery can lose some.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { revisionsPerRestore } from '../member/backup/restore-bumps.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
 import type { Caller, CallOptions } from './api.ts';
@@ -64,7 +66,7 @@ export class ConsoleSessions {
     await this.#propose('begin', { id, user, passwordHash }, options);
     const endMs = Math.floor(clock.wallMs()) + consoleSessionMs;
     const claims = `${encoder.encode(user).toHex()}-${endMs}-${id}`;
-    return `${claims}-${crypto.hmacSha256(passwordHash, encoder.encode(claims)).toHex()}`;
+    return `${claims}-${this.#sign(claims, passwordHash).toHex()}`;
   }
 
   /** Ends a session on every member. The token's signature suffices, so this member need not know it. */
@@ -108,9 +110,15 @@ export class ConsoleSessions {
     const user = new TextDecoder('utf-8', { ignoreBOM: true }).decode(Uint8Array.fromHex(name!));
     const passwordHash = machine.rules.user(user)?.passwordHash;
     if (!passwordHash?.length) return undefined;
-    const expected = crypto.hmacSha256(passwordHash, encoder.encode(claims));
+    const expected = this.#sign(claims, passwordHash);
     const isSigned = crypto.equal(expected, Uint8Array.fromHex(signature!));
     return isSigned ? { id: id!, user, passwordHash } : undefined;
+  }
+
+  /** A restore may have lost a logout, so it changes every signature. */
+  #sign(claims: string, passwordHash: Uint8Array): Uint8Array {
+    const era = Math.floor(this.#init.machine.model.revision / revisionsPerRestore);
+    return this.#init.crypto.hmacSha256(passwordHash, encoder.encode(`${claims}-${era}`));
   }
 
   async #propose(
