@@ -1,8 +1,10 @@
 /** `quorate/next`: makes a revalidation in Next.js reach every replica. */
 import { sharedHandler, unsharedHandler } from './adapters/next/handler.ts';
 import { nextModules } from './adapters/next/next-modules.ts';
+import { NextRequests } from './adapters/next/next-requests.ts';
 import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { peerPackage } from './platform/application-package.ts';
+import { ForeignServer } from './platform/http/foreign-server.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { AsyncLocalStorage } from './platform/process/async-context.ts';
@@ -24,6 +26,20 @@ export type CacheHandler = new (context: never) => object;
 
 const optionNames: NamesOf<CacheHandlerOptions> = { readLeases: 'boolean' };
 
+/** One for the process, although Next loads the application's module several times. */
+let requests: NextRequests | undefined;
+
+function followRequests(): NextRequests {
+  const { PORT, NEXT_MANUAL_SIG_HANDLE } = process.env;
+  const server = new ForeignServer(new NodeClock(), Number(PORT));
+  const followed = new NextRequests(server, jsonLogger({ level: 'warn' }));
+  // Next's interface for hosting platforms. It replaces Next's own wait, which only its signal handler uses.
+  const context = Symbol.for('@next/request-context');
+  if (NEXT_MANUAL_SIG_HANDLE && !(context in globalThis))
+    Reflect.set(globalThis, context, { get: () => followed });
+  return followed;
+}
+
 /**
  * Creates the default export of the module that `withQuorate()` names.
  *
@@ -40,8 +56,10 @@ export function cacheHandler(
   const next = nextModules(peerPackage);
   const { NEXT_PHASE, __NEXT_DEV_SERVER } = process.env;
   if (NEXT_PHASE === 'phase-production-build' || __NEXT_DEV_SERVER) return unsharedHandler(next);
+  requests ??= followRequests();
   const init = {
     open,
+    onOpen: (store: Store) => requests?.finishInDrainOf(store.core),
     readLeases,
     clock: new NodeClock(),
     nowMs: () => performance.timeOrigin + performance.now(),

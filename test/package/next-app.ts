@@ -1,6 +1,9 @@
 /** Builds examples/next once, and starts it as standalone replicas, or as one plain `next start`. */
+import { once } from 'node:events';
 import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { request } from 'node:http';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { freePort } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { NewProject } from './new-project.ts';
@@ -117,12 +120,24 @@ export async function priceOn({ url, program }: NextServer, path: string) {
   return { price: Number(price), cache: response.headers.get('x-nextjs-cache') };
 }
 
-/** Submits the form as a browser without JavaScript does, and returns the price on the response. */
-export async function submitPrice({ url }: NextServer, price: number): Promise<number> {
+/**
+ * Submits the form as a browser without JavaScript does, and returns the price on the response.
+ * @param meanwhile runs once the server has the request's headers, and delays its body
+ */
+export async function submitPrice(
+  { url }: NextServer,
+  price: number,
+  meanwhile = async () => {},
+): Promise<number> {
   const page = await (await fetch(`${url}/price`)).text();
-  const body = new FormData();
-  body.set(/\$ACTION_ID_\w+/.exec(page)![0], '');
-  body.set('price', String(price));
-  const response = await fetch(`${url}/price`, { method: 'POST', body, headers: { origin: url } });
-  return Number(/price: (\d+)/.exec(await response.text())?.[1]);
+  const form = new FormData();
+  form.set(/\$ACTION_ID_\w+/.exec(page)![0], '');
+  form.set('price', String(price));
+  const body = new Response(form);
+  const headers = { ...Object.fromEntries(body.headers), origin: url, expect: '100-continue' };
+  const sent = request(`${url}/price`, { method: 'POST', headers, agent: false });
+  await once(sent, 'continue');
+  const send = async () => sent.end(await body.bytes());
+  const [[response]] = await Promise.all([once(sent, 'response'), meanwhile().then(send)]);
+  return Number(/price: (\d+)/.exec(await text(response))?.[1]);
 }

@@ -130,6 +130,22 @@ test("in a rolling deploy, no replica serves the build's data or misses a revali
   }
 });
 
+test('a Server Action that SIGTERM interrupts is answered, and reaches the others', async () => {
+  const old = replicas.shift()!;
+  const refuses = () =>
+    fetch(`${old.url}/api/live`).then(
+      () => false,
+      () => true,
+    );
+  let ended: Promise<unknown> | undefined;
+  const shown = await submitPrice(old, ++price, async () => {
+    ended = old.program.end('SIGTERM');
+    await until('the server to stop listening', refuses);
+  });
+  expect([shown, await ended], old.program.log).toEqual([price, 0]);
+  for (const replica of replicas) await settle(replica);
+});
+
 test('the last replica seals the backup, and a new one comes back from it', async () => {
   for (const { program } of replicas.splice(0)) expect(await program.end('SIGTERM')).toBe(0);
   const { bucket } = app;

@@ -16,6 +16,7 @@ import { TagTimes } from './tag-times.ts';
 
 export interface SharedTagsInit {
   readonly open: () => Store | Promise<Store>;
+  readonly onOpen?: (store: Store) => void;
   readonly readLeases: boolean;
   readonly clock: Pick<Clock, 'after'>;
   /** The clock by which Next stamps its entries. */
@@ -129,6 +130,7 @@ export class SharedTags {
         const store = await open();
         if (typeof store?.sharedCache !== 'function')
           throw wrongValue('the result of the function given to cacheHandler()', store, 'a store');
+        this.#init.onOpen?.(store);
         return new StoredTags(store, this.times, readLeases);
       } catch (err) {
         logger.error(

@@ -1,10 +1,17 @@
 /** The parts of `quorate/next` that need no Next.js. test/package/next-handlers.ci.test.ts has the others. */
-import { expect, test } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { nextModules } from '../../../src/adapters/next/next-modules.ts';
+import { NextRequests } from '../../../src/adapters/next/next-requests.ts';
 import { idOf, merged, parse, slotOf, wholeSlot } from '../../../src/adapters/next/revalidation.ts';
 import { exactTagsMax, TagTimes } from '../../../src/adapters/next/tag-times.ts';
 import type { KeyValue } from '../../../src/mvcc/request.ts';
 import { cacheHandler, withQuorate } from '../../../src/next.ts';
+import { ForeignServer } from '../../../src/platform/http/foreign-server.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { keyBytes } from '../../../src/store/backends/key-layout.ts';
 import { memoryStore } from '../../../src/store.ts';
 import { rejects } from '../support/rig.ts';
@@ -82,4 +89,41 @@ test('unsent revalidations of a tag keep the earlier deadline', () => {
 test.each(['', 'text', '7', '8 0', '7 soon'])('the stored value %j expires its slot', (text) => {
   const stored = { key: keyBytes('quorate/next/7'), value: keyBytes(text) } as KeyValue;
   expect(parse(stored)).toEqual(wholeSlot(7));
+});
+
+async function followedServer() {
+  const server = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close().closeAllConnections());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const store = memoryStore();
+  const requests = new NextRequests(new ForeignServer(new NodeClock(), port), store.core.logger);
+  requests.finishInDrainOf(store.core);
+  const reply = fetch(`http://127.0.0.1:${port}`);
+  const [, response] = await once(server, 'request');
+  return { server, store, requests, reply, response };
+}
+
+test("the store's drain stops Next's server, and waits for its requests and after()", async () => {
+  const { server, store, requests, reply, response } = await followedServer();
+  const closed = store.close({ drainMs: 60_000 });
+  await vi.waitFor(() => expect(server.listening).toBe(false));
+  await store.set('in the request', 'works');
+  const after = Promise.withResolvers<void>();
+  requests.waitUntil(after.promise);
+  response.end('done');
+  expect(await (await reply).text()).toBe('done');
+  await delay(100);
+  await store.set('in after()', 'works');
+  expect(store.core.phase.current).toBe('draining');
+  after.resolve();
+  await closed;
+});
+
+test("closing the store without a drain leaves Next's server alone", async () => {
+  const { server, store, reply, response } = await followedServer();
+  await store.close();
+  expect(server.listening).toBe(true);
+  response.end();
+  await reply;
 });
