@@ -108,13 +108,13 @@ test("the store's drain stops Next's server, and waits for its requests and afte
   const { server, store, requests, reply, response } = await followedServer();
   const closed = store.close({ drainMs: 60_000 });
   await vi.waitFor(() => expect(server.listening).toBe(false));
-  await store.set('in the request', 'works');
+  await store.put('in the request', 'works');
   const after = Promise.withResolvers<void>();
   requests.waitUntil(after.promise);
   response.end('done');
   expect(await (await reply).text()).toBe('done');
   await delay(100);
-  await store.set('in after()', 'works');
+  await store.put('in after()', 'works');
   expect(store.core.phase.current).toBe('draining');
   after.resolve();
   await closed;
