@@ -59,6 +59,8 @@ interface Load {
   readonly patienceMs: number;
   readonly result: PromiseWithResolvers<Loaded>;
   readonly abort: AbortController;
+  /** The running loads that its loader has asked for, at any depth. */
+  readonly awaited: Set<Load>;
   callers: number;
 }
 
@@ -94,16 +96,21 @@ export class Loads {
       if (ticket && (ticket.stamp > 0 ? ticket.stamp !== seen : entries.peek(ticket.stamp)))
         hit = await deadline.for(call.get());
       if (hit !== undefined) return { hit };
-      const own = handlerContext.current.loads ?? [];
+      const own = (handlerContext.current.loads ?? []) as readonly Load[];
       const mayJoin = (load: Load | undefined): boolean =>
         load !== undefined &&
         !load.abort.signal.aborted &&
-        !own.includes(load) &&
+        !waitsForAny(load, own) &&
         (load.number > startedBefore || isSame(load.ticket, ticket));
       const known = [this.#running.get(name), earlier].find(mayJoin);
       const isFresh = known && core.clock.monotonicMs() - known.startedMs < known.patienceMs;
       const load = isFresh ? known : this.#start(name, call, ticket, known);
-      return { loaded: await this.#wait(load, call.signal) };
+      for (const { awaited } of own) awaited.add(load);
+      return {
+        loaded: await this.#wait(load, call.signal).finally(() => {
+          for (const { awaited } of own) awaited.delete(load);
+        }),
+      };
     } finally {
       deadline.end();
     }
@@ -147,6 +154,7 @@ export class Loads {
       patienceMs: overdue ? 2 * overdue.patienceMs : patienceMsMin,
       result: Promise.withResolvers(),
       abort: new AbortController(),
+      awaited: new Set(),
     };
     const run = async (): Promise<Loaded> => {
       const loads = [...(handlerContext.current.loads ?? []), load];
@@ -225,6 +233,14 @@ export class Loads {
     const reported = work.catch((error: unknown) => void report(error));
     return waitAtMost(core.clock, Math.min(waitMs, timerDelayMsMax), reported);
   }
+}
+
+/** A loader that joined such a load would wait for itself. */
+function waitsForAny(load: Load, others: readonly Load[]): boolean {
+  if (others.length === 0) return false;
+  const reached = new Set([load]);
+  for (const { awaited } of reached) for (const each of awaited) reached.add(each);
+  return others.some((each) => reached.has(each));
 }
 
 function isSame(one: Ticket | undefined, other: Ticket | undefined): boolean {

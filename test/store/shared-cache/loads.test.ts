@@ -161,6 +161,18 @@ it('a loader may use its own key', async () => {
   expect(await here.get('b')).toBe('set');
 });
 
+it.each([2, 3])("%i loaders that ask for each other's keys do not deadlock", async (count) => {
+  const { here, sleep, within } = caches();
+  const keys = ['a', 'b', 'c'].slice(0, count);
+  const calls = keys.map((key, at) =>
+    here.getOrSet(key, async () => {
+      await sleep(10 + at);
+      return here.getOrSet(keys[(at + 1) % count]!, () => 'inner');
+    }),
+  );
+  expect(await within(1_000, Promise.all(calls))).toEqual(keys.map(() => 'inner'));
+});
+
 it('rejects bad input, and calls after the store has closed', async () => {
   const { here, store, within } = caches();
   await rejects(here.getOrSet('a', 'value' as never), 'invalid-config', 'the loader');
