@@ -340,6 +340,14 @@ describe('a revalidation', () => {
     expect(cluster.lines.at(-1)!.text).toContain('closed before a revalidation');
   });
 
+  test('of many tags does not take a round trip for each part', async () => {
+    const { a, b, inject, sleep, within } = replicas();
+    await b.load('function', 'key', ['tag 899']);
+    inject('write', (send) => sleep(100).then(send), 100);
+    await within(500, a.revalidate(numbers(900).map((each) => `tag ${each}`)));
+    expect(await b.found('function', 'key', ['tag 899'])).toBe('miss');
+  });
+
   test.each(modes)('of many tags reaches them all (%s)', async (mode) => {
     const { a, b, within } = replicas({}, mode);
     const tags = [...numbers(1_200).map((each) => `tag ${each}`), tagInSlotOf('tag 0')];

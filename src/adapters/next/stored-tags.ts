@@ -13,6 +13,7 @@ import { eraOf } from '../../store/keys/seen-history.ts';
 import { Feed } from '../../store/local/feed.ts';
 import { writePastQuota } from '../../store/local/past-quota.ts';
 import type { Core } from '../../store/runtime/core.ts';
+import { partsOf } from '../../store/shared-cache/parts.ts';
 import type { Store } from '../../store/store.ts';
 import { LeasedCheck } from './leased-check.ts';
 import { bytesOf, head, keyOf, parse, type Revalidation, wholeSlot } from './revalidation.ts';
@@ -21,6 +22,8 @@ import type { TagTimes } from './tag-times.ts';
 const range = { key: keyBytes(head), rangeEnd: prefixEnd(keyBytes(head))! };
 /** etcd's transactions take 128 operations. */
 const writtenAtOnce = 50;
+/** One after another, a burst of tags would hold up the revalidations behind it for seconds. */
+const writesInFlight = 20;
 const listedAtOnce = 1_000;
 const checkMsMax = 2_000;
 
@@ -75,8 +78,8 @@ export class StoredTags {
     const { client, logger } = this.core;
     const task = { action: 'send a revalidation of Next.js' };
     try {
-      for (let at = 0; at < revalidations.length; at += writtenAtOnce)
-        await client.supervise(task, () => this.#put(revalidations.slice(at, at + writtenAtOnce)));
+      for (const writes of partsOf(partsOf(revalidations, writtenAtOnce), writesInFlight))
+        await Promise.all(writes.map((each) => client.supervise(task, () => this.#put(each))));
       await client.supervise(task, () => this.#leased.withdraw());
     } catch (err) {
       logger.error(
