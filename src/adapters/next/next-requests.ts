@@ -18,7 +18,7 @@ export class NextRequests {
 
   /** Next passes it what outlasts a response: `after()`, and the revalidations of a route handler. */
   readonly waitUntil = (work: Promise<unknown>): void => {
-    const ended = work
+    const ended: Promise<unknown> = work
       .catch((err: unknown) => this.#logger.error({ err }, 'background work of Next.js failed'))
       .then(() => this.#background.delete(ended));
     this.#background.add(ended);
