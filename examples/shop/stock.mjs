@@ -27,7 +27,8 @@ export function stockMachine(orders, updates) {
         writes.publish(updates, { id, product, status: 'waiting' });
       },
       release({ sold, reservations }, id) {
-        const { product, isReleased } = reservations.get(id);
+        // An order that was pushed in the console has no reservation.
+        const { product, isReleased = true } = reservations.get(id) ?? {};
         if (isReleased) return;
         sold.set(product, sold.get(product) - 1);
         reservations.set(id, { product, isReleased: true });

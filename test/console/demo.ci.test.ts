@@ -7,6 +7,7 @@ import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
 import { browserPages } from './browser.ts';
+import { call } from './queue-fixtures.ts';
 
 const pages = browserPages();
 
@@ -17,7 +18,7 @@ async function openDemo() {
   const url = /Shop: +(\S+)/.exec(demo.log)![1]!;
   const page = await pages.open('about:blank');
   // As from a proxy whose instance has just stopped.
-  await page.route('**/updates?*', (route) => route.fulfill({ status: 502 }), { times: 1 });
+  await page.route('**/updates', (route) => route.fulfill({ status: 502 }), { times: 1 });
   await page.goto(url);
   const samples = page.getByRole('article').filter({ hasText: 'Order sample' });
   await until('the sample orders to end', async () => {
@@ -39,7 +40,12 @@ test('in the demo shop, an order completes and is charged once although its inst
   const operate = (...args: string[]) => runOnBucket(join(data, 'bucket'), 'queue', ...args);
   const coffee = page.getByRole('button', { name: 'Buy coffee' });
   await operate('pause', 'orders');
+  // With streams of their own, two tabs would take all of the browser's connections.
+  const tabs = [await page.context().newPage(), await page.context().newPage()];
+  for (const tab of tabs) await tab.goto(url);
   await coffee.click();
+  for (const tab of tabs) await tab.getByText('48 in stock').waitFor();
+  for (const tab of tabs) await tab.close();
   await orders.getByText('Wait for a worker').waitFor();
   await coffee.getByText('48 in stock').waitFor();
   await operate(
@@ -50,6 +56,13 @@ test('in the demo shop, an order completes and is charged once although its inst
   await operate('resume', 'orders');
   await orders.getByText('Cancelled').waitFor();
   await coffee.getByText('49 in stock').waitFor();
+  expect(await orders.getByRole('listitem').count()).toBe(2);
+  await orders.evaluate((card) => card.remove());
+
+  // A copy from the console has no reservation to release.
+  const payload = btoa(JSON.stringify({ product: 'espresso-machine', cents: 129_000 }));
+  await call(`${url}console/`, 'push-item', { queue: 'orders', id: 'copy', payload });
+  await orders.getByText('Card declined').waitFor();
   await orders.evaluate((card) => card.remove());
 
   const grinder = page.getByRole('button', { name: 'Buy a grinder' });

@@ -1,4 +1,6 @@
 /** The shop's page. `/demo` is served by `npm run demo`, and all other paths reach an instance. */
+import { followStreams } from './shared-streams.mjs';
+
 const labels = {
   waiting: 'Wait for a worker',
   cancelled: 'Cancelled',
@@ -10,6 +12,7 @@ const labels = {
 const stateStyles = { up: 'done', starting: 'active', stopping: 'active', down: 'failed' };
 const problem = document.querySelector('#problem');
 const cards = new Map();
+const shownUpdates = new Set();
 
 document.querySelector('#products').addEventListener('submit', (event) => {
   event.preventDefault();
@@ -20,38 +23,18 @@ document.querySelector('#operations').addEventListener('submit', (event) => {
   event.preventDefault();
   post('demo/operations', { operation: event.submitter.value });
 });
-follow('updates', showUpdate);
 for (const button of document.querySelectorAll('#products button')) {
   const body = new Blob([JSON.stringify({ product: button.value })], { type: 'application/json' });
   button.addEventListener('pointerenter', () => navigator.sendBeacon('glances', body));
 }
-follow('glances', (product) =>
-  setText(document.querySelector('#glance'), `A visitor just looked at: ${product}.`),
-);
-follow('stock', showStock);
+followStreams({
+  updates: showUpdate,
+  glances: (product) =>
+    setText(document.querySelector('#glance'), `A visitor just looked at: ${product}.`),
+  stock: showStock,
+});
 pollDemo();
 pollSummary();
-
-/** Only while the tab is visible, because a browser opens at most six connections to a host. */
-function follow(path, show, after = '') {
-  const source = document.hidden ? undefined : new EventSource(`${path}?after=${after}`);
-  source?.addEventListener('message', ({ data, lastEventId }) => {
-    after = lastEventId;
-    show(JSON.parse(data));
-  });
-  let retry;
-  const restart = () => {
-    clearTimeout(retry);
-    document.removeEventListener('visibilitychange', restart);
-    source?.close();
-    follow(path, show, after);
-  };
-  document.addEventListener('visibilitychange', restart);
-  // An EventSource reconnects by itself, but not after an error status, such as a proxy's 502.
-  source?.addEventListener('error', () => {
-    if (source.readyState === EventSource.CLOSED) retry = setTimeout(restart, 1000);
-  });
-}
 
 function showStock(left) {
   for (const button of document.querySelectorAll('#products button')) {
@@ -85,7 +68,11 @@ async function post(path, body, { retries = 0 } = {}) {
   }
 }
 
-function showUpdate({ id, product, status, instance }) {
+function showUpdate({ id, product, status, instance }, offset) {
+  // A stream starts over when another tab takes it. After a recovery, an offset can be used again.
+  const mark = `${offset} ${id} ${status}`;
+  if (shownUpdates.has(mark)) return;
+  shownUpdates.add(mark);
   const card = cards.get(id) ?? addCard(id, product);
   // A step's last message can arrive after the cancellation.
   if (card.dataset.status === 'cancelled') return;
