@@ -101,6 +101,12 @@ it.each([
   );
 });
 
+it('a partition with an empty side opens', () => {
+  const actions = [{ ...linkable({ do: 'split', sides: [[], ['a', 'b']] }), atMs: 1 }];
+  const link = { kind: 'raft', seed: 1, members: 2, actions } as const;
+  expect(decodeLink(encodeLink(link))).toEqual(link);
+});
+
 it.each(['👩‍💻', '🏴󠁧󠁢󠁳󠁣󠁴󠁿', 'a\tb\u202e\ud800', '界'.repeat(40)])(
   'the longest run that writes %j opens',
   (text) => {

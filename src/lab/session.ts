@@ -71,8 +71,9 @@ const hidden = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}[\p{Cf}--[\u200C\u200D\u{E0020}-\u{E007
 const shown = (text: string): string => [...text.replace(hidden, '\uFFFD')].slice(0, 40).join('');
 const isShort = (text: string): boolean => text !== '' && shown(text) === text;
 
-/** The action, with only such text as a link can hold. */
+/** The action, with only what a link can hold. */
 export function linkable(act: Act): Act {
+  if (act.do === 'split') return { ...act, sides: act.sides.filter((side) => side.length > 0) };
   return act.do === 'write' ? { ...act, key: shown(act.key), value: shown(act.value) } : act;
 }
 

@@ -99,12 +99,7 @@ const on =
     await member(page, standing).first().press('Enter');
     await press(page, action);
   };
-const broadcasting =
-  (value: string): Move =>
-  async (page) => {
-    await page.getByLabel('Value').fill(value);
-    await press(page, /^Broadcast from/);
-  };
+const broadcast: Move = (page) => press(page, /^Broadcast from/);
 const killAndWriteTwice: Move = async (page) => {
   for (const move of [on(/Follower/, 'Kill'), write, write]) {
     await move(page);
@@ -119,7 +114,7 @@ test.each<[string, Move[]]>([
   ['Membership changes', [play, pressing('Add a member'), play, on(/Follower/, 'Remove')]],
   [
     'Gossip',
-    [broadcasting('👩‍💻'), play, pressing('Partition'), broadcasting('1'), pressing('Heal all')],
+    [pressing('Do it for me'), play, pressing('Partition'), broadcast, pressing('Heal all')],
   ],
 ])(
   'the tour %s can be finished as its text says, and its link opens there',
@@ -139,6 +134,24 @@ test.each<[string, Move[]]>([
   },
   120_000,
 );
+
+test('the previous step leads out of a detour', async () => {
+  const page = await startTour('Safety');
+  const moves: [Move, number][] = [
+    [play, 2],
+    [pressing('Partition'), 3],
+    [write, 4],
+    // No majority is left to elect a leader.
+    [on(/^e, /, 'Kill'), 4],
+    [pressing('Previous step'), 3],
+    [write, 4],
+    [play, 5],
+  ];
+  for (const [move, step] of moves) {
+    await move(page);
+    await expect.poll(() => stepOf(page), { timeout: patienceMs }).toBe(step);
+  }
+});
 
 const account = machine({
   state: { balance: cell(0) },

@@ -26,3 +26,10 @@ export function sidesAgainstLeader(now: Moment): readonly (readonly string[])[] 
   const minority = names.slice(0, Math.max(1, Math.ceil(names.length / 2) - 1));
   return [minority, [...now.members.keys()].filter((name) => !minority.includes(name))];
 }
+
+/** The lowest number that no member has heard, since gossip ignores a value that it knows. */
+export function unheardValue({ members }: Moment): string {
+  let value = 1;
+  while ([...members.values()].some(({ heard }) => heard.has(String(value)))) value++;
+  return String(value);
+}

@@ -3,7 +3,7 @@ import { batch, computed, effect } from '@preact/signals';
 import type { TourName } from '../tours/en.ts';
 import { TourProgress } from '../tours/progress.ts';
 import { tours } from '../tours/tours.ts';
-import { enter, tour } from './laboratory.ts';
+import { enter, session, tour } from './laboratory.ts';
 import { count, goTo, isPlaying, pause, playback } from './player.ts';
 import { selected } from './selected.ts';
 
@@ -23,6 +23,14 @@ export const activeTour = computed<ActiveTour | undefined>(
 
 export const startTour = (name: TourName): Promise<void> =>
   enter(tours[name].session, { tour: name });
+
+/** Returns to the start of the previous step, and forgets the later actions. A detour can leave a step without an end. */
+export function repeatPreviousStep(): Promise<void> {
+  const events = progress.value!.ends[step.value! - 2];
+  const atMs = events === undefined ? -1 : playback.value.event(events - 1).atMs;
+  const actions = session.value!.actions.filter((action) => action.atMs <= atMs);
+  return enter({ ...session.value!, actions }, { events, tour: tour.value });
+}
 
 export function endTour(): void {
   tour.value = undefined;

@@ -30,7 +30,7 @@ export const en = {
     steps: [
       'Can a command be lost? Press Play and wait for a leader.',
       'Now press Partition, to cut the leader off together with one follower. Three are left on the other side.',
-      'The old leader does not know yet. Send it a command.',
+      'The old leader does not know yet. Send it a command now, before it notices and steps down.',
       'Two of five have the entry, which is not a majority: it stays uncommitted and is not acknowledged. Meanwhile the three elect a leader of their own, in a higher term.',
       'Write again: now the new leader accepts it, and three of five can commit it.',
       'Heal the partition, and keep an eye on the logs.',

@@ -4,7 +4,13 @@
  */
 import type { Act, Session } from '../../../src/lab/session.ts';
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
-import { isPartitioned, leaderOf, runningIn, sidesAgainstLeader } from '../cluster-state.ts';
+import {
+  isPartitioned,
+  leaderOf,
+  runningIn,
+  sidesAgainstLeader,
+  unheardValue,
+} from '../cluster-state.ts';
 import { sidesOf } from '../geometry.ts';
 import type { TourName } from './en.ts';
 
@@ -180,9 +186,7 @@ const allKnowAll = (now: Moment): boolean => reachOf(now).every((share) => share
 function broadcast(now: Moment): Act | undefined {
   const [first] = runningIn(now);
   if (first === undefined || !allKnowAll(now)) return undefined;
-  let value = 1;
-  while (first.heard.has(String(value))) value++;
-  return { do: 'write', member: first.name, key: 'news', value: String(value) };
+  return { do: 'write', member: first.name, key: 'news', value: unheardValue(now) };
 }
 
 const gossip: Tour = {

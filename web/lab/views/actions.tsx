@@ -3,7 +3,13 @@ import { useState } from 'preact/hooks';
 import type { Act } from '../../../src/lab/session.ts';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { linkKey } from '../../../src/recording/moment.ts';
-import { isPartitioned, leaderOf, runningIn, sidesAgainstLeader } from '../cluster-state.ts';
+import {
+  isPartitioned,
+  leaderOf,
+  runningIn,
+  sidesAgainstLeader,
+  unheardValue,
+} from '../cluster-state.ts';
 import { ringMax, sidesOf } from '../geometry.ts';
 import { act, session } from '../state/laboratory.ts';
 import { moment } from '../state/player.ts';
@@ -183,7 +189,8 @@ function WriteForm() {
 /** A form that gossips a value from the selected member, or by default the first one. */
 function BroadcastForm() {
   const text = words.value;
-  const [value, setValue] = useState('1');
+  const [typed, setValue] = useState<string>();
+  const value = typed ?? unheardValue(moment.value);
   const member = selectedRunning() ?? runningIn(moment.value)[0]?.name ?? 'm0';
   return (
     <form
@@ -191,7 +198,7 @@ function BroadcastForm() {
       onSubmit={(event) => {
         event.preventDefault();
         void act({ do: 'write', member, key: 'news', value });
-        setValue(nextValue(value));
+        setValue(undefined);
       }}
     >
       <input

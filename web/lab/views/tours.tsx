@@ -2,7 +2,13 @@
 import { Section } from '../../parts/basics.tsx';
 import { act, isBusy } from '../state/laboratory.ts';
 import { isPlaying, moment, play } from '../state/player.ts';
-import { type ActiveTour, activeTour, endTour, startTour } from '../state/tour.ts';
+import {
+  type ActiveTour,
+  activeTour,
+  endTour,
+  repeatPreviousStep,
+  startTour,
+} from '../state/tour.ts';
 import type { TourName } from '../tours/en.ts';
 import { tours } from '../tours/tours.ts';
 import { tourWords, words } from '../words/words.ts';
@@ -53,6 +59,11 @@ function CurrentStep({ activeTour: { name, step } }: { readonly activeTour: Acti
         {suggestedAction === undefined && !isLast && (
           <button type="button" class="button main" disabled={isPlaying.value} onClick={play}>
             {text.continueTour}
+          </button>
+        )}
+        {step > 0 && (
+          <button type="button" class="button plain" onClick={() => void repeatPreviousStep()}>
+            {text.previousStep}
           </button>
         )}
         <button type="button" class="button plain" onClick={endTour}>

@@ -106,6 +106,7 @@ export const en = {
   runIsFull: 'This run is too long for a link. Rewind it, or start a new one.',
   doIt: 'Do it for me',
   continueTour: 'Continue',
+  previousStep: 'Previous step',
   endTour: 'End the tour',
 
   open: 'Open a recording',

@@ -131,6 +131,7 @@ export const zh: Words = {
   runIsFull: '本次运行过长，无法存入链接。请回退，或重新开始。',
   doIt: '替我完成',
   continueTour: '继续播放',
+  previousStep: '上一步',
   endTour: '结束导览',
 
   open: '打开记录',
