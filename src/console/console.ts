@@ -22,7 +22,7 @@ import { memberLocks } from './lock-calls.ts';
 import { machineCalls, machinesOf } from './machine-calls.ts';
 import { memberUpdates } from './member-updates.ts';
 import { PeerReports } from './peer-reports.ts';
-import { type Rights, type Session, updateEveryMs } from './protocol.ts';
+import { type Rights, type Session, sessionHeader, updateEveryMs } from './protocol.ts';
 import { queueCalls } from './queue-calls.ts';
 import { reportOf } from './report.ts';
 import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
@@ -160,6 +160,5 @@ export class Console extends ConsoleServer {
 }
 
 function tokenOf({ request: { headers } }: HttpExchange): string {
-  const { authorization } = headers;
-  return typeof authorization === 'string' ? authorization.replace(/^Bearer /, '') : '';
+  return String(headers[sessionHeader] ?? headers.authorization ?? '').replace(/^Bearer /, '');
 }

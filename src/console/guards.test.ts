@@ -33,6 +33,19 @@ it('accepts same-origin requests and rejects other origins', () => {
   }
 });
 
+it('behind a proxy that changes the host, accepts a known origin that the browser calls its own', () => {
+  const from = (origin: string, site: string) =>
+    asked({ headers: { ...json, origin, 'sec-fetch-site': site } }, ['shop.example']);
+  expect(from('https://shop.example:8443', 'same-origin')).toBeUndefined();
+  expect(from('https://shop.example:8443', 'same-site')).toContain('not allowed');
+  expect(from('https://evil.example', 'same-origin')).toContain('Host header');
+});
+
+it('tells a page of another release that it is not current', () => {
+  const headers = { ...json, origin: 'http://127.0.0.1:2379' };
+  expect(asked({ path: '/ui/api/live', headers })).toContain('reload');
+});
+
 it('allows cross-site navigation but rejects other cross-site requests', () => {
   const site = { 'sec-fetch-site': 'cross-site' };
   expect(asked({ headers: { ...json, ...site } })).toContain('cross-site');

@@ -6,6 +6,7 @@
  * - Calls must be JSON, which a cross-site form cannot send.
  */
 import type { HttpRequest } from '../ports/http.ts';
+import { callType, wrongCallType } from './protocol.ts';
 
 /** Allowed host names besides localhost and IP addresses; `*` allows all. */
 export type HostNames = readonly string[];
@@ -17,24 +18,24 @@ export function rejectionOf(request: HttpRequest, hostNames: HostNames): string 
   if (host === undefined || !isKnown(host, hostNames)) {
     return `host "${authority}" is not allowed for this server: add it to hostNames or the client URLs`;
   }
-  const { origin } = headers;
-  if (origin !== undefined && !isSameOrigin(String(origin), authority)) {
-    return `cross-origin requests from ${String(origin)} are not allowed`;
+  const { origin, 'sec-fetch-site': site } = headers;
+  const source = /^https?:\/\/(.+)$/.exec(String(origin))?.[1]?.toLowerCase() ?? '';
+  // A proxy may have replaced the host or dropped its port, so the browser's own comparison counts too.
+  const isProxied = site === 'same-origin' && isKnown(hostOf(source) ?? '', hostNames);
+  if (origin !== undefined && source !== authority.toLowerCase() && !isProxied) {
+    return `cross-origin requests from ${String(origin)} to ${authority} are not allowed: a proxy must pass on the Host header with its port`;
   }
-  const site = headers['sec-fetch-site'];
   const isNavigation = method === 'GET' && headers['sec-fetch-mode'] === 'navigate';
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !isNavigation) {
     return 'cross-site requests are not allowed';
   }
-  if (method === 'POST' && !/^application\/json\b/.test(String(headers['content-type']))) {
-    return 'the content type must be application/json';
-  }
+  const type = String(headers['content-type']);
+  if (method === 'POST' && type !== callType && !/^application\/json\b/.test(type))
+    return wrongCallType;
+  // A page of release 0.8 expects a stream here, and would show its last update as current.
+  if (origin !== undefined && type !== callType && request.path.endsWith('/api/live'))
+    return 'this page is from another release: reload it';
   return undefined;
-}
-
-function isSameOrigin(origin: string, authority: string): boolean {
-  const match = /^https?:\/\/(.+)$/.exec(origin);
-  return match !== null && match[1]!.toLowerCase() === authority.toLowerCase();
 }
 
 function isKnown(host: string, hostNames: HostNames): boolean {

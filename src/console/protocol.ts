@@ -19,6 +19,11 @@ export const itemsMax = 200;
 export const rowsMax = 50;
 /** The interval between the reloads of a page. */
 export const updateEveryMs = 1_000;
+/** The content type of the page's calls. Other releases reject it, before they could misread a call. */
+export const callType = 'application/vnd.quorate.console-2+json';
+export const wrongCallType = 'the content type must be application/json';
+/** Not `authorization`, which a proxy or the application may need for its own login. */
+export const sessionHeader = 'x-quorate-session';
 /** Longer values are truncated unless the full value is requested. */
 export const shownBytesMax = 64 * 1024;
 

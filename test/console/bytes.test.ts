@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytesOfLine, lineOf } from '../../web/state/bytes.ts';
-import { editableText, formsOf, typedValue } from '../../web/state/value-forms.ts';
+import { editableText, formsOf, shownAs, typedValue } from '../../web/state/value-forms.ts';
 
 const encode = (text: string) => new TextEncoder().encode(text);
 const pieces = [
@@ -74,4 +74,11 @@ test.each([
   ['a\r\nb\nc\r\n', 'b\nc\n', 'b\nc\r\n'],
 ])('an edit of %j keeps the bytes that it did not touch', (before, typed, after) => {
   expect(typedValue(typed, 'text', encode(before))).toEqual(encode(after));
+});
+
+test('indenting huge or deeply nested JSON does not multiply its lines and size', () => {
+  const huge = JSON.stringify(Array.from({ length: 100_000 }, (_, at) => at));
+  expect(shownAs(encode(huge), 'json')).toBe(huge);
+  const deep = '['.repeat(2_000) + ']'.repeat(2_000);
+  expect(shownAs(encode(deep), 'json').length).toBeLessThan(100 * deep.length);
 });

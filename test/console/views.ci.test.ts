@@ -44,6 +44,23 @@ test('loads once a proxy stops responding with errors', async () => {
   await page.getByText('3 of 3 voters online, 2 needed').waitFor();
 });
 
+test("leaves a proxy's own login alone, and repeats the calls that reach a replica of another release", async () => {
+  const page = await pages.open('about:blank');
+  await page.addInitScript("sessionStorage.setItem('quorate-token', 'token')");
+  const calls = new Map<string, number>();
+  await page.route('**/api/*', (route) => {
+    const [url, headers] = [route.request().url(), route.request().headers()];
+    calls.set(url, (calls.get(url) ?? 0) + 1);
+    if ('authorization' in headers) return route.fulfill({ status: 401 });
+    if (calls.get(url)! % 3 === 0) return route.continue();
+    // Release 0.8 runs only calls of this type.
+    if (/^application\/json\b/.test(headers['content-type']!)) return route.abort();
+    return route.fulfill({ status: 403, body: 'the content type must be application/json\n' });
+  });
+  await page.goto(cluster.page());
+  await page.getByText('3 of 3 voters online, 2 needed').waitFor();
+});
+
 test('a section that is hidden while empty shows why its query fails, until it succeeds', async () => {
   const page = await pages.open('about:blank');
   await page.route(/api\/(space|jobs)$/, (route) =>

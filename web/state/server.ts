@@ -1,7 +1,14 @@
 /** The client of the console's API. The token of the console session is stored per tab. */
-import type { Failure } from '../../src/console/protocol.ts';
+import {
+  callType,
+  type Failure,
+  sessionHeader,
+  wrongCallType,
+} from '../../src/console/protocol.ts';
 
 const tokenStorageKey = 'quorate-token';
+/** During a deploy, a load balancer sends some calls to replicas of another release. */
+const attemptsMax = 10;
 
 /** An error response from the server, or a network failure (code `unreachable`). */
 export class CallError extends Error {
@@ -37,16 +44,17 @@ export async function request(
   signal?: AbortSignal,
   token = storedToken(),
 ): Promise<Response> {
-  const headers = { 'content-type': 'application/json', ...(token && { authorization: token }) };
-  const init = { method: 'POST', headers, body: JSON.stringify(fields) };
-  let response: Response;
-  try {
-    response = await fetch(`api/${name}`, signal === undefined ? init : { ...init, signal });
-  } catch (error) {
-    throw new CallError({ code: 'unreachable', message: String(error) });
+  const headers = { 'content-type': callType, [sessionHeader]: token };
+  const init = { method: 'POST', headers, body: JSON.stringify(fields), signal: signal ?? null };
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const response = await fetch(`api/${name}`, init).catch((error: unknown) => {
+      throw new CallError({ code: 'unreachable', message: String(error) });
+    });
+    if (response.ok) return response;
+    const failure = await failureOf(response);
+    if (failure.message !== wrongCallType) throw new CallError(failure, response.status);
   }
-  if (response.ok) return response;
-  throw new CallError(await failureOf(response), response.status);
+  throw new CallError({ code: 'other-release', message: '' }, 503);
 }
 
 async function failureOf(response: Response): Promise<Failure> {

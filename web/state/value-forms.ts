@@ -29,6 +29,9 @@ export class FormError extends Error {
   }
 }
 
+/** A browser takes seconds to lay out the lines of more. */
+const [indentedLengthMax, indentsMax] = [100_000, 40];
+
 const lineEnd = /\r\n|\r|\n/g;
 const mark = '\ufeff';
 
@@ -101,12 +104,13 @@ function isJson(text: string): boolean {
  * JavaScript.
  */
 function indented(text: string): string {
+  if (text.length > indentedLengthMax) return text;
   const tokens = tokensOf(text);
   let depth = 0;
   let written = '';
   for (const [at, token] of tokens.entries()) {
     const next = tokens[at + 1];
-    const line = (): string => `\n${'  '.repeat(depth)}`;
+    const line = (): string => `\n${'  '.repeat(Math.min(depth, indentsMax))}`;
     if (token === '{' || token === '[') {
       const isEmpty = next === '}' || next === ']';
       if (!isEmpty) depth++;

@@ -444,7 +444,7 @@ export const en = {
   turnOff: 'Turn off',
   turnOnConfirm: 'Turn access control on?',
   turnOnHint:
-    'A root user with the root role must exist. Unauthenticated clients will be rejected.',
+    'A root user with the root role must exist. Unauthenticated clients will be rejected. That includes an application that embeds the store with openStore(), which cannot log in.',
   turnOffConfirm: 'Turn access control off?',
   turnOffHint: 'Any client that can connect will have full read and write access.',
   users: 'Users',

@@ -1,6 +1,7 @@
 /** What to do about an error, by its code. Other errors say that in their own message. */
 export const problemsEn = {
   unreachable: 'The member does not respond. Check that it is running, and your network.',
+  'other-release': 'The server now runs another release. Reload the page.',
   'no-leader': 'No leader. Check that a majority of the members is up.',
   'too-many-requests': 'The store is slow to respond. Check that a majority of the members is up.',
   conflict:
@@ -26,6 +27,7 @@ export const problemsEn = {
 
 export const problemsZh: typeof problemsEn = {
   unreachable: '该成员没有响应。请检查它是否在运行，以及你的网络。',
+  'other-release': '服务器现在运行的是另一个版本。请重新加载页面。',
   'no-leader': '没有领导者。请检查多数成员是否在线。',
   'too-many-requests': '存储响应缓慢。请检查多数成员是否在线。',
   conflict: '未做任何更改，因为它已与显示时不同。请关闭对话框后重新查看。',

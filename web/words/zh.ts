@@ -425,7 +425,8 @@ export const zh: Words = {
   turnOn: '开启',
   turnOff: '关闭',
   turnOnConfirm: '开启访问控制？',
-  turnOnHint: '必须存在具有 root 角色的用户 root。没有令牌的客户端将被拒绝。',
+  turnOnHint:
+    '必须存在具有 root 角色的用户 root。没有令牌的客户端将被拒绝，包括用 openStore() 内嵌存储的应用：它无法登录。',
   turnOffConfirm: '关闭访问控制？',
   turnOffHint: '此后任何能访问此集群的人都可以读取和修改全部内容。',
   users: '用户',
