@@ -36,10 +36,11 @@ test('shows members and their connections, and transfers leadership', async () =
 test('loads once a proxy stops responding with errors', async () => {
   const page = await pages.open('about:blank');
   await page.route('**/api/session', (route) =>
-    route.fulfill({ status: 502, body: 'no upstream' }),
+    route.fulfill({ status: 502, body: '<html><h1>Bad Gateway</h1></html>' }),
   );
   await page.goto(cluster.page());
   await page.getByText('Reconnecting').waitFor();
+  await page.getByText('A proxy responded: 502').waitFor();
   await page.unrouteAll({ behavior: 'wait' });
   await page.getByText('3 of 3 voters online, 2 needed').waitFor();
 });

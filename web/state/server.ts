@@ -63,7 +63,10 @@ async function failureOf(response: Response): Promise<Failure> {
     return JSON.parse(text) as Failure;
   } catch {
     // The response came from a proxy or a request guard, not from the API.
-    return { code: `http-${response.status}`, message: text.trim() };
+    const { status, statusText } = response;
+    const isPage = text.trimStart().startsWith('<');
+    const message = isPage ? `A proxy responded: ${status} ${statusText}` : text;
+    return { code: `http-${status}`, message: message.trim() };
   }
 }
 
