@@ -71,15 +71,14 @@ export async function act(wanted: Act): Promise<void> {
   const before = running?.session;
   if (before === undefined || isBusy.value) return;
   pause();
-  // Actions are scheduled at whole milliseconds.
-  const atMs = Math.ceil(timeMs.value);
+  // At the next whole millisecond, so that a rewind to this moment lies before the action.
+  const atMs = Math.floor(timeMs.value) + 1;
   const actions = before.actions.filter((action) => action.atMs <= timeMs.value);
   // Every moment must fit in a link.
   if (actions.length >= actionsMax || atMs > timeMsMax) return showToast(words.value.runIsFull);
   const simulation = begin({ ...before, actions });
-  // Also at time 0, because the first call starts the simulation.
-  do await simulation.advance(atMs - simulation.nowMs);
-  while (simulation.nowMs < atMs && running === simulation);
+  while (simulation.nowMs < atMs && running === simulation)
+    await simulation.advance(atMs - simulation.nowMs);
   if (running !== simulation) return;
   simulation.act(linkable(wanted));
   show(simulation, simulation.events.length);

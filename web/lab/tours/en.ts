@@ -31,7 +31,7 @@ export const en = {
       'Can a command be lost? Press Play and wait for a leader.',
       'Now press Partition, to cut the leader off together with one follower. Three are left on the other side.',
       'The old leader does not know yet. Send it a command now, before it notices and steps down.',
-      'Two of five have the entry, which is not a majority: it stays uncommitted and is not acknowledged. Meanwhile the three elect a leader of their own, in a higher term.',
+      'Only two of five can get the entry, which is not a majority: it stays uncommitted and is not acknowledged. Meanwhile the three elect a leader of their own, in a higher term.',
       'Write again: now the new leader accepts it, and three of five can commit it.',
       'Heal the partition, and keep an eye on the logs.',
       'The old leader saw a higher term and stepped down. Its uncommitted entry was overwritten, and the unacknowledged command was proposed again. A committed entry is never overwritten: no member votes for a candidate whose log is behind its own, and every majority includes a member with that entry.',
