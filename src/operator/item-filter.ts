@@ -24,8 +24,7 @@ export function matcherOf({
   untilMs,
 }: ItemFilter): (item: Searched) => boolean {
   const wanted = text.trim();
-  // In a JSON payload, quotes and backslashes are escaped.
-  const forms = new Set([wanted, JSON.stringify(wanted).slice(1, -1)]);
+  const forms = new Set([wanted, ...jsonFormsOf(wanted)]);
   const pattern = new RegExp(Array.from(forms, (form) => RegExp.escape(form)).join('|'), 'iu');
   return ({ id, name = '', error = '', value, pushedMs = Number.NaN }) =>
     (sinceMs === undefined || pushedMs >= sinceMs) &&
@@ -34,4 +33,17 @@ export function matcherOf({
       pattern.test(name) ||
       pattern.test(error) ||
       (value !== undefined && pattern.test(keyText(value))));
+}
+
+/** The ways in which a JSON payload can hold a text. */
+function jsonFormsOf(text: string): string[] {
+  const escaped = JSON.stringify(text).slice(1, -1);
+  // Python and PHP escape all but ASCII.
+  const ascii = escaped.replace(
+    /[\u0080-\uffff]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+  // The console shows JSON with spaces that the payload lacks.
+  const compact = text.replace(/(":)\s+|\s+(?=")/g, '$1');
+  return [escaped, ascii, compact];
 }

@@ -111,6 +111,9 @@ test('a search finds part of an id, name, payload or error, within a time, and c
   };
   expect(await search({ text: ' n0. ' })).toEqual(['n0.']);
   for (const text of ['welcome (', 'c:\\MÜLLER "a']) expect(await search({ text })).toEqual(['x']);
+  expect(await search({ text: '"path": "C' })).toEqual(['x']);
+  await ask('push-item', { queue: 'ascii', id: 'y', payload: btoa('"M\\u00fcller"') });
+  expect(await search({ queue: 'ascii', text: 'müller' })).toEqual(['y']);
   expect(await search({ state: 'failed', text: 'out of stock' })).toEqual(['id/0']);
   expect(new Set(await search({ text: '.' })).size).toBe(250);
   const [before, after] = [Date.now() - 600_000, Date.now() + 600_000];
