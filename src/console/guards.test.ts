@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { HttpRequest } from '../ports/http.ts';
 import { rejectionOf } from './guards.ts';
+import { callType } from './protocol.ts';
 
 const json = { 'content-type': 'application/json' };
 
@@ -41,9 +42,10 @@ it('behind a proxy that changes the host, accepts a known origin that the browse
   expect(from('https://evil.example', 'same-origin')).toContain('Host header');
 });
 
-it('tells a page of another release that it is not current', () => {
-  const headers = { ...json, origin: 'http://127.0.0.1:2379' };
-  expect(asked({ path: '/ui/api/live', headers })).toContain('reload');
+it('tells a page of another release to reload', () => {
+  const headers = { ...json, 'user-agent': 'Mozilla/5.0' };
+  expect(asked({ headers })).toContain('reload');
+  expect(asked({ headers: { ...headers, 'content-type': callType } })).toBeUndefined();
 });
 
 it('allows cross-site navigation but rejects other cross-site requests', () => {
