@@ -7,7 +7,7 @@ import { ProxyBackend } from './thread/backend-calls.ts';
 /** These concern the virtual clock of `memoryStore()`, which nothing relays. */
 const manualClock = ['expectIo', 'skipsMs', 'checkConnected'];
 /** A member that is in another thread or process has no object here, and is neither etcd nor a client. */
-const ofOtherKinds = ['served', 'currentRevision', 'alarm', 'clusterStatus'];
+const ofOtherKinds = ['served', 'currentRevision', 'alarm', 'clusterStatus', 'user'];
 /** The thread and the shared directory each give a `ProxyBackend` their own lifecycle. */
 const lifecycle = ['farewellMs', 'renewInBackground', 'onEnd', 'close'];
 /** Only a thread can share memory, so it adds this too. */

@@ -144,6 +144,10 @@ export class SwitchingBackend extends Backend {
     return this.#forward(limits, false, (backend, left) => backend.clusterStatus(left));
   }
 
+  override user(limits: AttemptLimits): ReturnType<Backend['user']> {
+    return this.#forward(limits, false, (backend, left) => backend.user(left));
+  }
+
   override alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
     return this.#forward(limits, false, (backend, left) => backend.alarm(left));
   }

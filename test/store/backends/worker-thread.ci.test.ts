@@ -118,9 +118,7 @@ it('serves the console with the rights that the application grants', async () =>
   expect(await store.get('k')).toBe('v');
   await store.put('large', 'x'.repeat(900_000));
   expect((await (await call('snapshot')).arrayBuffer()).byteLength).toBeGreaterThan(900_000);
-  const live = (await call('live')).body!.getReader();
-  expect(new TextDecoder().decode((await live.read()).value)).toContain('data: ');
-  await live.cancel();
+  expect(await (await call('live')).json()).toMatchObject({ members: [{ name: 'a' }] });
   listener.close();
   await store.close();
   expect((await fetch(url)).status).toBe(503);
