@@ -15,8 +15,16 @@ export function mayBeLogout(storedText: string, text: string): boolean {
   );
 }
 
+/** What a request that read `loaded` saves in place of an overlapping save, which may have been a logout. */
+export function overwriting(loaded: object | undefined, stored: object, own: object) {
+  const data = { ...loaded, cookie: undefined };
+  // With no fields, a save never gives way to a later one.
+  const fields = removesValue(data, own) ? [] : undefined;
+  return { session: keepingCleared(data, stored, own) as object, fields };
+}
+
 /** Returns `own` without the values that another request has cleared since both read `loaded`. */
-export function keepingCleared(loaded: unknown, stored: unknown, own: unknown): unknown {
+function keepingCleared(loaded: unknown, stored: unknown, own: unknown): unknown {
   if (loaded && !stored) return stored;
   if (!hasFields(loaded) || !hasFields(stored) || !hasFields(own)) return own;
   return Object.fromEntries(
@@ -31,7 +39,7 @@ function hasFields(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-export function removesValue(before: unknown, after: unknown): boolean {
+function removesValue(before: unknown, after: unknown): boolean {
   if (!before) return false;
   if (!after) return true;
   if (typeof before !== 'object') return false;

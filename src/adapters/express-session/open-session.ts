@@ -5,9 +5,11 @@
  * 2. Otherwise, if an exact read would have missed the change too, the later save wins.
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
+
 import { jsonText } from '../../store/keys/formats.ts';
 import type { BusySessions } from './busy-sessions.ts';
 import { FieldUse, untracked } from './field-use.ts';
+import { overwriting } from './logouts.ts';
 import { changedFields, merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
@@ -157,7 +159,11 @@ export class OpenSession {
       if (base) busy.noteCollision(changedFields(base, { ...stored.value }));
       await this.#checkWasCurrent(stored);
       this.hasOthersCookie = false;
-      return { session: own, ttlMs, settlesMs: await overlaps.settlesMs() };
+      return {
+        ...overwriting(base, stored.value, own),
+        ttlMs,
+        settlesMs: await overlaps.settlesMs(),
+      };
     }
     const settings = cookieSettingsOf(base);
     this.hasOthersCookie =

@@ -4,7 +4,7 @@ import { durationMsMax } from '../../base/check-number.ts';
 import { jsonText } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
-import { keepingCleared, removesValue } from './logouts.ts';
+import { overwriting } from './logouts.ts';
 import { replaceSession } from './replace.ts';
 import { type Seen, SessionMap } from './session-map.ts';
 
@@ -97,18 +97,12 @@ export class StoredSessions implements Sessions {
 
   /** Replaces an overlapping save, which may have been a logout that only cleared a field. */
   async #saveOver(base: Seen, session: SessionContent, ttlMs: number): Promise<void> {
-    const loaded = { ...JSON.parse(base.text).value, cookie: undefined };
+    const loaded = JSON.parse(base.text).value;
     const own: SessionContent = JSON.parse(jsonText(session));
-    // With no fields, a save never gives way to a later one.
-    const fields = removesValue(loaded, own) ? [] : undefined;
     await replaceSession(this.map, {
       id: base.key,
       generation: undefined,
-      draftFor: ({ value }) => ({
-        session: Object(keepingCleared(loaded, value, own)),
-        ttlMs,
-        fields,
-      }),
+      draftFor: ({ value }) => ({ ...overwriting(loaded, value, own), ttlMs }),
     });
     // The old revision stays, because the object may still hold values that the record has lost.
     this.#bases.set(session, { ...base, text: jsonText({ value: own }) });

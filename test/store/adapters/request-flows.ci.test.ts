@@ -175,12 +175,28 @@ async function sendOverlapping(flow: Flow, sites: Sites): Promise<void> {
     first = await site.data();
     return [result, await two()];
   };
-  const expected = await onBoth(sites, overlap);
+  const loaded = (await sites.memory.data())!;
+  const expected = { result: await overlap(sites.memory), data: (await sites.memory.data())! };
+  const second = expected.data;
+  const restored = Object.keys(loaded).filter(
+    (name) => loaded[name] && !first![name] && name in expected.data,
+  );
+  if (restored.length > 0) {
+    flow.differs('Cleared fields stay cleared');
+    expected.data = JSON.parse(
+      JSON.stringify({
+        ...expected.data,
+        ...Object.fromEntries(restored.map((name) => [name, first![name]])),
+      }),
+    );
+    await sites.memory.setData(expected.data);
+  }
+  expect({ result: await overlap(sites.exact), data: await sites.exact.data() }).toEqual(expected);
   expect(await overlap(sites.local)).toEqual(expected.result);
   const data = await sites.local.data();
   if (isDeepStrictEqual(data, expected.data)) return;
   for (const field of ['a', 'b', 'list'])
-    expect([first![field], expected.data![field]]).toContainEqual(data![field]);
+    expect([first![field], second[field]]).toContainEqual(data![field]);
   flow.differs('Saves are merged');
   await adopt(sites, data);
 }
@@ -215,6 +231,19 @@ it('sessions differ only as the manual lists', { timeout: 600_000 }, async () =>
     expect.arrayContaining(['Saves are merged', 'Saves can conflict', 'Stale reads']),
   );
 });
+
+it.each(['exact', 'local'] as const)(
+  '%s: a slow request restores no user after a logout',
+  async (kind) => {
+    const site = await sessionSite(kind);
+    await site.send(0, (data) => (data.a = 'ada'));
+    const slow = await begin(site, 0, (data) => (data.b = `seen by ${data.a}`));
+    const logout = await begin(site, 1, (data) => (data.a = null));
+    await logout();
+    await slow();
+    expect(await site.data()).toMatchObject({ a: null, b: 'seen by ada' });
+  },
+);
 
 it('limits differ only as the manual lists', { timeout: 600_000 }, async () => {
   const differences = new Set<string>();
