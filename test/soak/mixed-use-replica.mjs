@@ -1,10 +1,11 @@
 /** A replica of the application in `mixed-use.soak.test.ts`, written and configured as the guides do. */
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import session from 'express-session';
 import { localSessions } from 'quorate/express-session';
 import { runService } from 'quorate/service';
-import { json, machine, map } from 'quorate/store';
+import { eventStream, json, machine, map } from 'quorate/store';
 import { liveHeapBytes } from './live-heap.mjs';
 
 const [dataDir = '', bucket = ''] = process.argv.slice(2);
@@ -21,7 +22,8 @@ await runService(options, async ({ store, server }) => {
   const done = store.keyspace('done/', json());
   const receipts = store.queue('receipts', json());
   const orders = store.workflow('orders');
-  const pages = store.sharedCache('pages', json(), { bytesMax: 4 * 2 ** 20 });
+  const pages = store.sharedCache('pages', json(), { bytesMax: 4 * 2 ** 20, readLeases: true });
+  const answers = store.queue('answers', json(), { output: json() });
   const reminders = store.queue('reminders', json());
   const till = await store.machine(
     'till',
@@ -43,6 +45,12 @@ await runService(options, async ({ store, server }) => {
 
   void receipts.work((id, { writes }) => writes.put(`done/${id}`, 'true'));
   void reminders.work((user, { writes }) => writes.put(`done/reminded-${user}`, 'true'));
+  void answers.work(
+    async (words, { output }) => {
+      for (const word of Object(words)) await Promise.all([output.write(word), sleep(20)]);
+    },
+    { concurrency: 8 },
+  );
   const viewed = Array.from({ length: 20 }, () => 0);
   for (const viewer of viewed.keys())
     void (async () => {
@@ -68,7 +76,7 @@ await runService(options, async ({ store, server }) => {
   });
   app.get('/live-heap', async (_request, response) => response.json(await liveHeapBytes()));
   app.get('/unfinished', async (_request, response) =>
-    response.json((await receipts.size()) + (await orders.size())),
+    response.json((await receipts.size()) + (await orders.size()) + (await answers.size())),
   );
   app.get('/books', async (_request, response) => {
     const finished = [];
@@ -77,6 +85,10 @@ await runService(options, async ({ store, server }) => {
     for await (const { id } of reminders.schedules.list()) reminded.push(id);
     response.json({ ...(await till.queries.all()), finished, reminded, viewed });
   });
+
+  app.get('/answers/:id', (request, response) =>
+    eventStream(answers.output(request.params.id), request, response),
+  );
 
   app.use(async (request, response, next) => {
     const { allowed } = await requests.take(`${request.get('x-user')}`);
@@ -105,6 +117,10 @@ await runService(options, async ({ store, server }) => {
   });
   app.put('/payments/:id', async ({ params: { id } }, response) => {
     await till.commands.pay({ id, cents: 400 }, { idempotencyKey: id });
+    response.json(null);
+  });
+  app.put('/answers/:id', async ({ params: { id }, query }, response) => {
+    await answers.push(`${query.words}`.split(','), { id });
     response.json(null);
   });
   app.put('/orders/:id', async ({ params: { id } }, response) => {

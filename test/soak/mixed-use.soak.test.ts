@@ -1,6 +1,6 @@
 /**
  * Three replicas on `runService` serve ten requests a second, while two of them are replaced in turn.
- * The first one stays, because slow growth shows only there. Run it for an hour before a release.
+ * They use read leases and stream jobs' output. The first one stays, because slow growth shows only there. Run it for an hour before a release.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -49,6 +49,35 @@ async function call({ url }: Replica, method: string, path: string, user?: User)
   for (const cookie of response.headers.getSetCookie())
     user?.cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);
   return JSON.parse(text);
+}
+
+/** Reads a job's output as a browser does: if the stream breaks, it resumes on another replica. */
+async function readAnswer(replicas: readonly Replica[], id: string): Promise<string> {
+  let [words, cursor, isEnded, tries] = [[] as string[], '', false, 0];
+  await until(`the end of ${id}`, async () => {
+    const { url } = replicas[tries++ % replicas.length]!;
+    const headers = cursor === '' ? {} : { 'last-event-id': cursor };
+    try {
+      const { body } = await fetch(`${url}/answers/${id}`, { headers });
+      let rest = '';
+      for await (const text of body!.pipeThrough(new TextDecoderStream())) {
+        const lines = (rest + text).split('\n');
+        rest = lines.pop()!;
+        for (const line of lines.filter((each) => each.startsWith('data: '))) {
+          const event = JSON.parse(line.slice('data: '.length));
+          if (event.type === 'chunk') words.push(event.value);
+          else if (event.type === 'reset') words = [];
+          else isEnded = true;
+          ({ cursor } = event);
+        }
+      }
+    } catch (error) {
+      // Only a replica that has been stopped may break a stream.
+      if (replicas.some((replica) => replica.url === url)) throw error;
+    }
+    return isEnded;
+  });
+  return words.join();
 }
 
 class Deployment {
@@ -112,6 +141,7 @@ class Ledger {
   }));
   sent = 0;
   readonly pages = { hits: 0, misses: 0, stale: 0 };
+  readonly answers = { reading: 0, right: 0, wrong: [] as string[] };
 
   async send(replicas: readonly Replica[]): Promise<void> {
     const number = ++this.sent;
@@ -128,6 +158,10 @@ class Ledger {
       } else if (number % 10 === 2) {
         await call(replica, 'PUT', `/orders/order${number}`, user);
         this.orders.push(`order${number}`);
+      } else if (number % 50 === 7) {
+        const words = Array.from({ length: 100 }, (_, at) => `${number}.${at}`).join();
+        await call(replica, 'PUT', `/answers/answer${number}?words=${words}`, user);
+        void this.#checkAnswer(replicas, `answer${number}`, words);
       } else {
         const { page } = await call(replica, 'GET', '/cart', user);
         if (page === undefined) this.pages.misses++;
@@ -137,6 +171,14 @@ class Ledger {
       this.failures.push(`${replica.program.name}: ${String(error).slice(0, 300)}`);
     }
     this.users.push(user);
+  }
+
+  async #checkAnswer(replicas: readonly Replica[], id: string, words: string): Promise<void> {
+    this.answers.reading++;
+    const shown = await readAnswer(replicas, id).catch(String);
+    if (shown === words) this.answers.right++;
+    else this.answers.wrong.push(`${id}: ${shown}`);
+    this.answers.reading--;
   }
 
   async audit(replica: Replica): Promise<void> {
@@ -199,12 +241,16 @@ test('mixed use with replacements loses nothing, and stays within its memory', {
   const heapAfter = await liveHeapMib();
 
   await until('the last responses', () => ledger.users.length === userCount);
+  await until('the last answers', () => ledger.answers.reading === 0);
   await until('the last jobs', async () => (await call(serving[0]!, 'GET', '/unfinished')) === 0);
   const peaks = all.map(({ peakMib }) => Math.ceil(peakMib));
   report(`peaks in MiB: ${peaks.join(', ')}`);
   report(`live heap in MiB: ${heapBefore.toFixed(1)} halfway, ${heapAfter.toFixed(1)} at the end`);
   report([`${ledger.failures.length} of ${ledger.sent} failed`, ...ledger.failures].join('\n'));
   report(`cached pages: ${JSON.stringify(ledger.pages)}`);
+  report(`streamed answers: ${ledger.answers.right}`);
+  expect(ledger.answers.wrong).toEqual([]);
+  expect(ledger.answers.right).toBeGreaterThan(0);
   expect(ledger.pages.stale).toBe(0);
   expect(ledger.pages.hits).toBeGreaterThan(0);
   await ledger.audit(serving[0]!);
