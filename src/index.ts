@@ -107,7 +107,7 @@ export type { RestoredMember, RestoreMemberOptions } from './member/backup/resto
 export type { RestoreGroupOptions } from './member/backup/restored-group.ts';
 export type { DeadMemberPolicy, Discovery } from './member/cluster/discovery.ts';
 export type { LostMajorityReport } from './member/cluster/lost-majority.ts';
-export type { ManagedStatus } from './member/cluster/manager.ts';
+export type { ManagedStatus, ReplicaProcess } from './member/cluster/manager.ts';
 export type { MemberInfo } from './member/cluster/member-info.ts';
 export type { RemoveMemberOptions } from './member/cluster/removal.ts';
 export type { Group, LeaderHandler, Leading, ProposeOptions } from './member/groups/group.ts';

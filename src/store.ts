@@ -73,7 +73,7 @@ export type {
 export { cell, list, map, orderedMap, set } from './machine/parts.ts';
 export { Refusal } from './machine/refusal.ts';
 export type { StandardSchema } from './machine/standard-schema.ts';
-export type { ManagedStatus } from './member/cluster/manager.ts';
+export type { ManagedStatus, ReplicaProcess } from './member/cluster/manager.ts';
 export type { ClusterHealth } from './operator/health.ts';
 export type { OperatedMember, Operation } from './operator/operation.ts';
 export type { OperatedServers, Operator } from './operator/operator.ts';

@@ -1,6 +1,7 @@
 /** `quorate status`: shows cluster health and scheduled jobs. */
 
 import { sizeText } from '../base/size-text.ts';
+import type { ReplicaProcess } from '../member/cluster/manager.ts';
 import { listedMachinesMax, type StoredMachine, storedMachines } from '../store/machines/stored.ts';
 import type { Job, ManagedStatus, OperatedMember, Operator, SpaceUsage } from '../store.ts';
 import { QuorateError } from '../store.ts';
@@ -68,16 +69,26 @@ export function memberTable(members: readonly OperatedMember[], cluster?: Manage
   const sized = (cell: string) =>
     members.some(({ sizeBytes }) => sizeBytes !== undefined) ? [cell] : [];
   const roleOf = (name: string) => cluster?.roles.find((each) => each.name === name);
+  const located = (cells: readonly string[]) =>
+    cluster?.roles.some(({ process }) => process) || cluster?.clientProcesses ? cells : [];
   const rows = members.map(({ id, name, role, leader, reachable, addresses, ...fields }) => [
     name === '' ? '-' : name,
     id,
     leader ? 'leader' : (roleOf(name)?.role ?? role),
     role === 'announced' ? 'unstarted' : reachable ? 'online' : 'unreachable',
     addresses.join(),
+    ...located(processCells(roleOf(name)?.process)),
     ...sized(fields.sizeBytes === undefined ? '' : sizeText(fields.sizeBytes)),
     [...fields.problems, ...(roleOf(name)?.cannotWrite ? ['cannot write'] : [])].join('; '),
   ]);
-  return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', ...sized('SIZE'), ''], ...rows]);
+  for (const process of cluster?.clientProcesses ?? [])
+    rows.push(['-', '-', 'client', 'online', '-', ...processCells(process), ...sized(''), '']);
+  const more = [...located(['HOST', 'PID', 'DIRECTORY']), ...sized('SIZE')];
+  return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', ...more, ''], ...rows]);
+}
+
+function processCells(process: ReplicaProcess | undefined): string[] {
+  return process ? [process.host, String(process.pid), process.dataDir] : ['-', '-', '-'];
 }
 
 function summary(status: ManagedStatus): string {

@@ -10,7 +10,7 @@ import { encodeJson } from '../base/json-bytes.ts';
 import { olderReleaseError } from '../base/minimum-level.ts';
 import type { GroupId } from '../engine/ids.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
-import type { DiskFault, ManagedStatus } from '../member/cluster/manager.ts';
+import type { DiskFault, ManagedStatus, ReplicaProcess } from '../member/cluster/manager.ts';
 import { operatorRequestKinds } from '../member/cluster/operator-calls.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { Grant } from './lease/lease.ts';
@@ -22,6 +22,7 @@ import type { Place } from './roles/plan.ts';
  */
 export interface Application extends Place {
   readonly type: 'apply';
+  readonly process?: ReplicaProcess | undefined;
   /** Random, and new for each attempt to join. */
   readonly id: string;
   /** The preferred name, and the one to use if that is taken. */
@@ -128,6 +129,7 @@ export type RolesRequest =
 
 /** A member's own state. */
 export interface Report extends Place, Blockage {
+  readonly process?: ReplicaProcess | undefined;
   /** The revision of the assignment that it has applied. */
   readonly revision: number;
   readonly confirmed: readonly GroupId[];

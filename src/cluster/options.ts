@@ -1,8 +1,10 @@
 /** The `cluster` option, and its validation. */
+
 import { QuorateError } from '../base/errors.ts';
 import { type NamesOf, type Reader, readOptions, wrongValue } from '../base/known-options.ts';
 import { parseAddress } from '../engine/peers/address.ts';
 import { engineDefaults } from '../engine/settings.ts';
+import type { ReplicaProcess } from '../member/cluster/manager.ts';
 import type { MemberOptions } from '../member/options.ts';
 import type { Bucket } from '../ports/application-bucket.ts';
 import { type BucketOptions, readBucket } from '../ports/bucket.ts';
@@ -103,6 +105,7 @@ export const readCluster: Reader = (name, value) => readOptions(value, clusterOp
 
 /** The validated options, with defaults. */
 export interface ClusterSettings {
+  readonly process?: ReplicaProcess | undefined;
   readonly dns: { readonly host: string; readonly port: number } | undefined;
   readonly isClient: boolean;
   readonly voters: number;

@@ -2,6 +2,7 @@
  * Creates Node's implementations of all ports: the interfaces for clock, disk, network and so on.
  */
 import { hostname } from 'node:os';
+import { resolve } from 'node:path';
 import { QuorateError } from '../base/errors.ts';
 import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../ports/bucket.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -18,6 +19,7 @@ import { NodeClock } from './node-clock.ts';
 /** The I/O interfaces (ports), plus those that a replica of a self-managing cluster needs. */
 export interface NodePorts extends Ports {
   readonly hostName: string;
+  readonly process: { readonly host: string; readonly pid: number; readonly dataDir: string };
   setAside(files: readonly string[]): Promise<string>;
   openBucket(
     bucket: string | BucketOptions | Bucket<AbortSignal>,
@@ -47,6 +49,7 @@ export function nodePorts(options: { dataDir: string; logger?: Logger }): NodePo
     crypto: new NodeCrypto(),
     logger: options.logger ?? jsonLogger({ level: 'warn' }),
     hostName: hostname(),
+    process: { host: hostname(), pid: process.pid, dataDir: resolve(options.dataDir) },
     setAside: async (files) =>
       (await import('./files/set-aside.ts')).setAside(options.dataDir, files),
     openBucket: async (bucket, use) =>

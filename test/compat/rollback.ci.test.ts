@@ -143,7 +143,7 @@ test('the deadline survives new replicas and a restore, and then ends the window
   await restoreCluster({ bucket, secret, force: true });
   const second = await open('new');
   const printed = await cli('new', 'status');
-  expect(printed).toMatch(/^NAME.* ADDRESS$/m);
+  expect(printed).toMatch(/^NAME.* ADDRESS +HOST +PID +DIRECTORY$/m);
   expect(printed).toContain(`0.8; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });

@@ -1,8 +1,9 @@
 /** Follows the README's first screen: its program, unchanged, as several replicas. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { untilFaultTolerant } from '../package/fault-tolerance.ts';
+import { runOnBucket, untilFaultTolerant } from '../package/fault-tolerance.ts';
 import { RuntimeProcesses } from '../package/runtime-processes.ts';
 import { v8Flags } from '../processes/v8-flags.ts';
 import { until } from '../processes/waiting.ts';
@@ -33,6 +34,9 @@ it("the README's job runs once, and its result outlives the replica that ran it"
   const first = await start('a');
   await Promise.all([start('b'), start('c')]);
   await untilFaultTolerant(join(folder, 'bucket'));
+  const { stdout } = await runOnBucket(join(folder, 'bucket'), 'status');
+  const rowOfA = stdout.split('\n').find((row) => row.endsWith(join(folder, 'data-a')));
+  expect(rowOfA?.split(/ +/).slice(-3, -1)).toEqual([hostname(), String(first.pid)]);
   await first.kill();
   await start('d');
 });

@@ -8,6 +8,7 @@ import type { Runtime } from './runtimes.ts';
 const timeoutMs = 300_000;
 
 export interface Started {
+  readonly pid: number | undefined;
   readonly exited: Promise<unknown[]>;
   output(): string;
   kill(): Promise<unknown>;
@@ -42,7 +43,7 @@ export class RuntimeProcesses {
       child.kill('SIGKILL');
       return exited;
     };
-    const started = { exited, kill, output: () => readFileSync(log, 'utf8') };
+    const started = { pid: child.pid, exited, kill, output: () => readFileSync(log, 'utf8') };
     this.#started.push(started);
     return started;
   }

@@ -439,6 +439,7 @@ export class Manager implements MemberManager {
     return {
       zone: settings.zone,
       host: settings.host,
+      process: settings.process,
       revision: member.system.roles?.revision ?? 0,
       confirmed: confirm === undefined ? [] : member.adoptedBy(confirm),
       isCaughtUp: member.own.isCaughtUp,

@@ -199,6 +199,7 @@ export class Finder {
       id: this.#applicationId,
       zone: settings.zone,
       host: settings.host,
+      process: settings.process,
       names: this.names,
       joins: !isFit
         ? 'never'

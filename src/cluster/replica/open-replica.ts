@@ -4,6 +4,7 @@ import { CancelController, type CancelSignal, whenFired } from '../../base/cance
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { isLoopback, parseAddress } from '../../engine/peers/address.ts';
+import type { ReplicaProcess } from '../../member/cluster/manager.ts';
 import { checkLinkSecurity } from '../../member/drivers/link-driver.ts';
 import type { Member } from '../../member/member.ts';
 import type { Tuning } from '../../member/startup-options.ts';
@@ -27,6 +28,7 @@ import { ClusterReplica, type ReplicaInit } from './replica.ts';
 /** The platform interfaces of a member, plus those that only a self-managing replica needs. */
 export interface ClusterPorts extends Ports {
   readonly hostName?: string;
+  readonly process?: ReplicaProcess;
   readonly setAside?: SetAside;
   /** @throws QuorateError `invalid-config` */
   openBucket?(bucket: string | BucketOptions | Bucket<AbortSignal>): Promise<OpenedBucket>;
@@ -48,7 +50,8 @@ async function replicaInit(
   options: ClusterMemberOptions,
   parts: ReplicaParts,
 ): Promise<ReplicaInit> {
-  const settings = clusterSettings(options, ports.hostName ?? 'replica');
+  const { process } = ports;
+  const settings = { ...clusterSettings(options, ports.hostName ?? 'replica'), process };
   checkLinkSecurity(options);
   if (options.name !== undefined && (typeof options.name !== 'string' || options.name === ''))
     throw wrongValue('name', options.name, 'non-empty text, or left out');

@@ -11,7 +11,11 @@ function applicantsWith(joins: Application['joins'], admittedAs?: string): Appli
 }
 
 test('an applicant is a client until it is admitted, and a candidate unless it never joins', () => {
-  const counts = (each: Applicants) => [each.clients, each.hasCandidate, each.admitted().length];
+  const counts = (each: Applicants) => [
+    each.clients.length,
+    each.hasCandidate,
+    each.admitted().length,
+  ];
   expect(counts(applicantsWith('never'))).toEqual([1, false, 0]);
   expect(counts(applicantsWith('if-needed'))).toEqual([1, true, 0]);
   expect(counts(applicantsWith('if-needed', 'web'))).toEqual([0, true, 1]);
@@ -31,12 +35,12 @@ test('one that withdraws, or is quiet for several seconds, is forgotten', () => 
   const applicants = applicantsWith('never');
   expect(applicants.see('a', 200)).toMatchObject({ sinceMs: 100, seenMs: 200 });
   applicants.expire(1_700, []);
-  expect(applicants.clients).toBe(1);
+  expect(applicants.clients).toHaveLength(1);
   applicants.expire(6_200, []);
-  expect(applicants.clients).toBe(0);
+  expect(applicants.clients).toHaveLength(0);
   const other = applicantsWith('never');
   other.withdraw('a');
-  expect(other.clients).toBe(0);
+  expect(other.clients).toHaveLength(0);
 });
 
 test('past 10,000 replicas, only new ones are rejected', () => {

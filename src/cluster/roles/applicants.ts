@@ -74,8 +74,11 @@ export class Applicants {
     return this.#count(({ admittedAs }) => admittedAs === name) > 0;
   }
 
-  get clients(): number {
-    return this.#count(({ application, admittedAs }) => !!application && admittedAs === undefined);
+  /** The applications of the replicas that stay clients. */
+  get clients(): Application[] {
+    return [...this.#all.values()].flatMap(({ application, admittedAs }) =>
+      application === undefined || admittedAs !== undefined ? [] : [application],
+    );
   }
 
   /** Whether any applicant would join if it were asked to. */

@@ -43,6 +43,8 @@ import {
 } from './role-plan.ts';
 import { cannotWrite, diskFaultOf, retireCrowded, retireStalled } from './room.ts';
 
+const listedClientsMax = 100;
+
 export interface CoordinatorHost {
   readonly member: MemberControl;
   readonly settings: ClusterSettings;
@@ -238,7 +240,7 @@ export class Coordinator {
     return {
       clusterId: member.clusterId,
       endpoints: this.#endpoints(view),
-      status: view.roles.voters && this.#status(view),
+      status: view.roles.voters && this.#status(view, request.type === 'status'),
       admittedAs: applicant?.admittedAs,
       pending: objection ?? (applicant && this.#pending(view, applicant.sinceMs)),
       hasRemoved: gone === undefined ? undefined : member.system.removed.includes(gone),
@@ -425,7 +427,11 @@ export class Coordinator {
     return `the backup is ${Math.round(ageMs / 1000)} s behind: ${cause}`;
   }
 
-  #status(view: RoleView): ManagedStatus {
+  /** @param listsClients false for the verdicts that every client gets twice a second */
+  #status(view: RoleView, listsClients: boolean): ManagedStatus {
+    const { clients } = this.#applicants;
+    const listed = listsClients ? clients.slice(0, listedClientsMax) : [];
+    const clientProcesses = listed.flatMap(({ process }) => process ?? []);
     const { members, record, bucket } = view;
     const { backupProblem } = this;
     const { voters = [] } = view.roles;
@@ -439,8 +445,10 @@ export class Coordinator {
         role: roleOf(each),
         responding: each.state !== 'silent',
         ...(cannotWrite(each) && { cannotWrite: true }),
+        ...(each.report?.process && { process: each.report.process }),
       })),
-      clients: this.#applicants.clients,
+      clients: clients.length,
+      ...(clientProcesses.length > 0 && { clientProcesses }),
       failuresTolerated: Math.max(0, working.length - needed),
       ...(bucket !== 'none' && { backupAgeMs: Math.round(this.#host.backupAgeMs()) }),
       ...(keyId !== undefined && { isBackupEncrypted: keyId !== '' }),

@@ -2,6 +2,15 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { RequestOptions } from '../requests.ts';
 
+/** Where a replica runs. */
+export interface ReplicaProcess {
+  /** The machine's own name, whatever `cluster.host` says. */
+  readonly host: string;
+  readonly pid: number;
+  /** An absolute path. */
+  readonly dataDir: string;
+}
+
 /** The state of a cluster that manages its own membership. */
 export interface ManagedStatus {
   /** The role of each member. A `joining` member is catching up. */
@@ -11,9 +20,13 @@ export interface ManagedStatus {
     readonly responding: boolean;
     /** Set while its disk hangs or is full. It does not count in `failuresTolerated`. */
     readonly cannotWrite?: true;
+    /** Absent until the member has reported it. */
+    readonly process?: ReplicaProcess;
   }[];
   /** The number of replicas that are connected as clients. */
   readonly clients: number;
+  /** The processes of up to 100 of them. */
+  readonly clientProcesses?: readonly ReplicaProcess[];
   /** How many voters can fail at once without stopping the cluster. */
   readonly failuresTolerated: number;
   /** The age of the oldest change that is not in the bucket yet; 0 if there is none. Absent without a bucket. */
