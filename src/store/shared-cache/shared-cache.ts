@@ -179,7 +179,7 @@ export class SharedCache<Value, Given = Value> {
 
   /**
    * Replaces the key's value in all processes. If the value exceeds 8 MiB or `bytesMax`, or the store is full,
-   * it only removes the old one. If it rejects, the old value is removed once the store accepts writes.
+   * it only removes the old one. If it times out or is overloaded, the old value is removed once the store accepts writes.
    *
    * @throws QuorateError `unsupported-value`, `invalid-input`, `store-overloaded`,
    *   `native-store-required`, `access-denied`, `timeout`, `aborted`, `closing`
