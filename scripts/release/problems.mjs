@@ -69,8 +69,8 @@ function changelogProblems(changelog, version) {
 /** @param {Checkout['texts']} texts @param {string} version */
 function listProblems({ list, tested }, version) {
   const rows = [...list.matchAll(/^\| (\d[\d.]+) \| (.*?) \|/gm)];
-  // A commit cannot contain its own hash.
-  const ownRow = `| ${version} | the tag \`v${version}\` |`;
+  // A commit cannot contain its own hash, and its tag does not exist yet.
+  const ownRow = `| ${version} | the last commit with this version in \`package.json\` |`;
   const problems = list.includes(ownRow)
     ? []
     : [`${paths.list} does not list this release. Add the row: ${ownRow}`];

@@ -7,7 +7,7 @@ import { root } from '../../scripts/set-up/root.mjs';
 
 const lockfile = (version: string, inner = version) =>
   JSON.stringify({ version, packages: { '': { version: inner } } });
-const ownRow = '| 1.2.0 | the tag `v1.2.0` |\n';
+const ownRow = '| 1.2.0 | the last commit with this version in `package.json` |\n';
 const ready: Checkout['texts'] = {
   manifest: '{ "version": "1.2.0" }',
   lockfile: lockfile('1.2.0'),
