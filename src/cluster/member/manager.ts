@@ -437,9 +437,7 @@ export class Manager implements MemberManager {
     const { hasDiverged } = member.own;
     const keepsCopy = !repairs && (hasDiverged || this.disk.isHanging);
     return {
-      zone: settings.zone,
-      host: settings.host,
-      process: settings.process,
+      ...{ zone: settings.zone, host: settings.host, process: settings.process },
       revision: member.system.roles?.revision ?? 0,
       confirmed: confirm === undefined ? [] : member.adoptedBy(confirm),
       isCaughtUp: member.own.isCaughtUp,
