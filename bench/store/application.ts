@@ -10,16 +10,19 @@ export const { contender, at, ports, remotePorts, directory, libraries, build } 
 ) as Setup;
 export const library = createRequire(join(libraries, 'index.js'));
 export const value = 'x'.repeat(256);
+export const secret = 'the benchmark on loopback';
 export const concurrency = 32;
 export const any = (): number => Math.floor(Math.random() * 10_000);
 /** The first instance is in the zone of the Redis primary. */
-export const connection = { host: '127.0.0.1', port: (at === 0 ? ports : remotePorts)[0] };
+export const connection = { host: '127.0.0.1', port: (at === 0 ? ports : remotePorts)[0]! };
 
 /** Loads only the measured build: unused code would change when and how long V8 collects garbage. */
 export const loadQuorate = (): Promise<typeof current> =>
   build === undefined ? import('../../src/store.ts') : import(build);
 
-export async function connectQuorate(settings?: { historyMs: number }): Promise<current.Store> {
+export async function connectQuorate(
+  settings?: Pick<current.OpenStoreOptions, 'historyMs' | 'logger'>,
+): Promise<current.Store> {
   const quorate = await loadQuorate();
   const options = { name: `m${at}`, timeoutMs: 60_000 };
   if (contender === 'etcd')
@@ -37,11 +40,7 @@ export async function connectQuorate(settings?: { historyMs: number }): Promise<
   };
   if (contender === 'fixed') return quorate.openStore({ ...member, peers });
   const cluster = { bucket: join(directory, 'bucket') };
-  const store = await quorate.openStore({
-    ...member,
-    cluster,
-    secret: 'the benchmark on loopback',
-  });
+  const store = await quorate.openStore({ ...member, cluster, secret });
   store.schedule('nightly', '0 3 * * *', () => {});
   // The first replica serves alone until the others have joined, which would flatter the results.
   while ((await store.members()).filter(({ voter }) => voter).length < 3) await sleep(100);

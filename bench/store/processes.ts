@@ -1,7 +1,7 @@
 /** Runs three application processes and the servers that they use, on fresh data. */
 import { type ChildProcess, execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { freePorts } from '../../test/processes/ports.ts';
@@ -21,6 +21,8 @@ export type Subject = Pick<Setup, 'contender' | 'build'> & { readonly hasZones?:
 export interface Processes {
   /** The CPU time that the measured system's servers have used so far. */
   serverCpuMs(): number;
+  /** That of the applications and Redis, without the 10 ms steps. It leaves out child processes and ended threads. */
+  exactCpuMs(): number;
   /** The resident memory of the applications and servers together. */
   residentMib(): number;
   /** Excludes an application from later commands, so that the caller can kill or pause it. */
@@ -63,6 +65,7 @@ export async function withProcesses<WorkerCommand, Result>(
   const detached: ChildProcess[] = [];
   const processes: Processes = {
     serverCpuMs: () => servers.reduce((sum, { pid }) => sum + cpuMsOf(pid!), 0),
+    exactCpuMs: () => [...apps, ...servers].reduce((sum, { pid }) => sum + threadsCpuMsOf(pid!), 0),
     residentMib: () => [...apps, ...servers].reduce((sum, { pid }) => sum + residentMibOf(pid!), 0),
     detach(at) {
       // Stop treating an exit of this process as a failure of the benchmark.
@@ -109,13 +112,25 @@ export function cpuMsOf(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
   const ownAndEndedMs = fields.slice(11, 15).reduce((sum, field) => sum + 10 * Number(field), 0);
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
-  return [...children].reduce((sum, child) => sum + childCpuMsOf(Number(child)), ownAndEndedMs);
+  return [...children].reduce(
+    (sum, child) => sum + unlessEnded(() => cpuMsOf(Number(child))),
+    ownAndEndedMs,
+  );
 }
 
-/** A child can end while it is being read. */
-function childCpuMsOf(pid: number): number {
+function threadsCpuMsOf(pid: number): number {
+  const cpuNsOf = (thread: string) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10);
+  return readdirSync(`/proc/${pid}/task`).reduce(
+    (sum, thread) => sum + unlessEnded(() => cpuNsOf(thread)) / 1e6,
+    0,
+  );
+}
+
+/** A child or a thread can end while it is being read. */
+function unlessEnded(read: () => number): number {
   try {
-    return cpuMsOf(pid);
+    return read();
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ESRCH') return 0;
