@@ -134,7 +134,7 @@ export class Worker implements AttemptOwner {
     // Do not wait for outcomes whose session is lost, as in an outage. They are sent in the
     // background.
     const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
-    while ([...this.#attempts].some(isBusy)) await this.#nextChange();
+    while (this.#attempts.values().some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
     this.#longAttempts.stop();
     this.slowSteps.stop();

@@ -15,6 +15,8 @@ import type { Work } from './work.ts';
 export interface LockScope {
   /** Orders all scopes, so that a run leaves alone those that were open before it began. */
   readonly number: number;
+  /** The job in whose context it was opened. */
+  readonly job: Work | undefined;
   hasSettled: boolean;
   /** Releases the lock. `onSettled` is called if its callback settles after all. */
   abandon(onSettled: () => void): void;

@@ -2,27 +2,30 @@
  * Finds the `lock()` calls that enclose a durable step. A suspended queue handler never returns, so
  * it cannot release those locks itself.
  */
+import { acrossCopies } from '../../base/across-copies.ts';
 import { handlerContext, type LockScope } from './handler-context.ts';
+import type { Work } from './work.ts';
 
 /** Thrown to unwind `lock()` when the handler inside it suspends. The application never sees it. */
 export const abandoned: unique symbol = Symbol('abandoned');
 
-let latest = 0;
+const scopes = acrossCopies('lockScopes', () => ({ opened: 0 }));
 
 /** The number of the most recently opened scope. */
-export const latestLockScope = (): number => latest;
+export const latestLockScope = (): number => scopes.opened;
 
 /** Runs the callback of a lock. Rejects with {@link abandoned} if a run suspends inside it. */
 export function inLockScope<Result>(work: () => Result | Promise<Result>): Promise<Result> {
   return new Promise<Result>((resolve, reject) => {
     let afterAbandon: (() => void) | undefined;
     const abandon = (onSettled: () => void): void => {
-      afterAbandon = onSettled;
+      afterAbandon ??= onSettled;
       reject(abandoned);
     };
-    const scope = { number: ++latest, hasSettled: false, abandon };
+    const { locks, work: caller } = handlerContext.current;
+    const scope = { number: ++scopes.opened, job: caller?.job, hasSettled: false, abandon };
     // A loop that restarts itself from inside its lock would otherwise collect scopes forever.
-    const outer = handlerContext.current.locks?.filter(({ hasSettled }) => !hasSettled) ?? [];
+    const outer = locks?.filter(({ hasSettled }) => !hasSettled) ?? [];
     void handlerContext
       .extend({ locks: [scope, ...outer] }, async () => work())
       .then(resolve, reject)
@@ -33,7 +36,18 @@ export function inLockScope<Result>(work: () => Result | Promise<Result>): Promi
   });
 }
 
-/** The scopes around the caller that were opened after scope number `since`. */
-export function enclosingLocks(since: number): LockScope[] {
-  return handlerContext.current.locks?.filter(({ number }) => number > since) ?? [];
+/** Whether a pool has run `job`'s callback in the context of the job that opened the scope. */
+export const isBorrowed = (scope: LockScope, job: Work): boolean => (scope.job ?? job) !== job;
+
+/**
+ * The scopes around a call of `job` that were opened after scope number `since`. A borrowed one is either the
+ * other job's, or was opened by the pooled callback. It is that callback's if it outlasts the other job.
+ */
+export function enclosingLocks(job: Work, since: number): LockScope[] {
+  const newer = handlerContext.current.locks?.filter(({ number }) => number > since) ?? [];
+  return newer.map((scope) =>
+    isBorrowed(scope, job)
+      ? { ...scope, abandon: (onSettled) => scope.job!.whenEnded(() => scope.abandon(onSettled)) }
+      : scope,
+  );
 }

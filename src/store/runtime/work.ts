@@ -43,6 +43,7 @@ export class Work {
   /** When the handler settled, or was last dropped. */
   #endedMs = Number.POSITIVE_INFINITY;
   #dropListeners: Set<() => void> | undefined;
+  #endListeners: (() => void)[] | undefined;
 
   constructor(init: WorkInit) {
     this.init = init;
@@ -65,13 +66,24 @@ export class Work {
 
   settled(): void {
     this.hasSettled = true;
-    this.#endedMs = this.init.clock.monotonicMs();
+    this.#ended();
   }
 
   /** The handler awaits a durable call that never settles, so it reaches no `finally`. */
   dropped(): void {
-    this.#endedMs = this.init.clock.monotonicMs();
+    this.#ended();
     for (const listener of this.#dropListeners ?? []) listener();
+  }
+
+  #ended(): void {
+    this.#endedMs = this.init.clock.monotonicMs();
+    for (const listener of this.#endListeners?.splice(0) ?? []) listener();
+  }
+
+  /** Calls `listener` once the handler has settled or was dropped, which may be now. */
+  whenEnded(listener: () => void): void {
+    if (this.hasSettled || (!this.isRunning && Number.isFinite(this.#endedMs))) listener();
+    else this.#endListeners = [...(this.#endListeners ?? []), listener];
   }
 
   onDropped(listener: () => void): Cancel {
@@ -98,13 +110,17 @@ export class StoreWork {
   keepersOf: ((work: string) => KeyKeeper[]) | undefined;
   /** Weak, because a handler that hangs never settles. */
   readonly #abandoned = new Set<WeakRef<Work>>();
+  /** Doubles, because a stop can abandon thousands of handlers at once. */
+  #pruneAtSize = 0;
 
   /** Call it when a worker stops waiting for a handler. */
   abandon(work: Work): void {
-    if (!this.#stillAbandoned().includes(work)) this.#abandoned.add(new WeakRef(work));
+    this.#abandoned.add(new WeakRef(work));
+    if (this.#abandoned.size > this.#pruneAtSize)
+      this.#pruneAtSize = 2 * this.#stillAbandoned().length;
   }
 
-  /** The jobs whose code may be running. */
+  /** The jobs whose code may be running. One can be listed twice. */
   filter(matches: (job: Work) => boolean): Work[] {
     const found = this.#stillAbandoned().filter(matches);
     for (const ofWorker of this.attempts)

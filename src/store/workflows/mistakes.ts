@@ -9,6 +9,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { StepRef } from '../../primitives/workflow/step-record.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { isBorrowed } from '../runtime/lock-scopes.ts';
 import type { Call } from './branch.ts';
 import type { CallContext } from './call-context.ts';
 import type { HostLink } from './step-host.ts';
@@ -68,9 +69,10 @@ export class CallChecks {
 
   /** Fails the run if a durable call is a mistake, and returns whether it did. */
   failsRun(ref: StepRef, step: CallContext['step'], locks: Call['locks']): boolean {
-    const { callbacks } = this.#run;
+    const { callbacks, link } = this.#run;
     const isNested = callbacks.isInside(step);
-    const error = this.check(ref, { isNested, isInLock: locks.length > 0 });
+    const isInLock = locks.some((lock) => !isBorrowed(lock, link.host.work));
+    const error = this.check(ref, { isNested, isInLock });
     if (error === undefined) return false;
     this.#run.reject(error, locks);
     // The outer step may await the call, which never returns.

@@ -129,7 +129,7 @@ export class StepRunner {
 
   /** The locks that the handler holds around the caller. */
   get locks(): Call['locks'] {
-    return enclosingLocks(this.#scopesBefore);
+    return enclosingLocks(this.link.host.work, this.#scopesBefore);
   }
 
   /**

@@ -1,0 +1,48 @@
+/** A limiter starts each callback from the end of the one before, and so in the async context of another job. */
+import { expect, it } from 'vitest';
+import type { Store } from '../../../src/store.ts';
+import { type Rig, rig } from '../support/rig.ts';
+
+const isFree = (store: Store, name: string) =>
+  store.lock(name, () => true, { waitMs: 0 }).catch(() => false);
+
+/** A job that takes the lock `own` for 500 ms, and starts the returned limiter's callback inside it. */
+async function lender(t: Rig) {
+  let next = (): void => {};
+  const lends = t.store.queue('lends');
+  await lends.push(null, { delayMs: 100 });
+  void lends.work(async () => {
+    await t.store.lock('own', async () => {
+      next();
+      await t.sleep(500);
+    });
+    t.seen.push('lender finished');
+  });
+  return (callback: () => Promise<unknown>) =>
+    new Promise((resolve) => {
+      next = () => resolve(callback());
+    });
+}
+
+it("a suspension releases its own lock, and not the other job's", async () => {
+  const t = rig();
+  const limit = await lender(t);
+  await t.queue.push(0);
+  void t.queue.work((_, run) => limit(() => t.store.lock('nap', () => run.sleep('nap', 60_000))));
+  await t.pass(400);
+  expect(await isFree(t.other, 'own')).toBe(false);
+  await t.pass(600);
+  expect(t.seen).toEqual(['lender finished']);
+  expect(await isFree(t.other, 'nap')).toBe(true);
+});
+
+it("a workflow's step does not count as inside the other job's lock", async () => {
+  const t = rig();
+  const limit = await lender(t);
+  const flow = t.store.workflow('w');
+  await flow.push(null, { id: 'a' });
+  void flow.work((_, run) => limit(() => run.step('s', () => 1)));
+  await t.pass(1_000);
+  expect((await flow.get('a'))?.state).toBe('completed');
+  expect(t.seen).toEqual(['lender finished']);
+});
