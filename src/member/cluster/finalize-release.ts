@@ -25,6 +25,6 @@ export async function finalizeRelease(
 }
 
 export function olderReplicaError(cause?: unknown): QuorateError {
-  const text = `cannot end the rollback window while a replica runs a release before ${releaseNumber(latestRelease)}: finish the deploy first. A dead member counts until it is removed`;
+  const text = `cannot end the rollback window while a replica runs a release before ${releaseNumber(latestRelease)}: finish the deploy first, or run the command with the replicas' release. A dead member counts until it is removed`;
   return new QuorateError('version-mismatch', text, { cause });
 }
