@@ -3,8 +3,10 @@
  * backends: an embedded member, any etcd v3 cluster, and memory for tests.
  */
 
+import { acrossCopies } from './base/across-copies.ts';
 import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { has } from './base/prototypes.ts';
+import { version } from './base/version.ts';
 import type { Client } from './client/client.ts';
 import { hasCluster } from './cluster/has-cluster.ts';
 import {
@@ -213,7 +215,11 @@ export type { StepOptions } from './store/workflows/step-policy.ts';
 
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
-handlerContext.install({ storage: new AsyncLocalStorage(), bind: bindContext });
+handlerContext.install({
+  // Another version's contexts may have another shape.
+  storage: acrossCopies(`handlerContext@${version}`, () => new AsyncLocalStorage()),
+  bind: bindContext,
+});
 signalFollowers.abort = abortFollowers;
 signalFollowers.hiddenReads = hiddenReads;
 idHash.sha256Hex = sha256Hex;

@@ -5,6 +5,7 @@
  * If the process has no other listener, the signal would have ended it: the stores close, and then it does.
  * Otherwise the application decides when to exit, and the module only makes sure that the stores close.
  */
+import { acrossCopies } from '../../base/across-copies.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
 import { NodeClock } from '../../platform/node-clock.ts';
 import {
@@ -33,6 +34,8 @@ export const applications = new WeakMap<Store, Application>();
 
 const clock = new NodeClock();
 const guards = new Set<Guard>();
+/** The copies of this module that listen. None of them is the application's listener. */
+const listening = acrossCopies('nestSignals', () => new Set<object>());
 let unlisten: Cancel = () => {};
 /** The signal that will end the process once every store has closed. */
 let endingBy: StopSignal | undefined;
@@ -46,30 +49,32 @@ export function guarded(
   const opening = open();
   const guard = new Guard(opening, cancel, stated);
   if (guards.size === 0) unlisten = hostProcess.onStopSignal(onSignal);
+  listening.add(guards);
   guards.add(guard);
   guard.ended.subscribe(() => {
     guards.delete(guard);
-    if (guards.size > 0) return;
-    // Nest raises the signal again after its hooks, which must then find no listener.
-    unlisten();
-    if (endingBy !== undefined) endBySignal(endingBy);
+    if (guards.size === 0) stopListening();
   });
   // Nest would report the aborted start as a failure, and by default dump core.
   return opening.catch((error) => (endingBy ? new Promise(() => {}) : Promise.reject(error)));
 }
 
+/** Nest raises the signal again after its hooks, which must then find no listener. */
+function stopListening(): void {
+  unlisten();
+  listening.delete(guards);
+  if (endingBy !== undefined && listening.size === 0) endBySignal(endingBy);
+}
+
 function onSignal(signal: StopSignal): void {
   if (endingBy !== undefined) return;
-  if (isHandledElsewhere(signal)) {
+  if (isHandledElsewhere(signal, listening.size)) {
     for (const guard of guards) void guard.expectShutdown();
     return;
   }
   endingBy = signal;
   const waitMs = Math.max(...[...guards].map((guard) => guard.exitAfterMs));
-  after(clock, waitMs, () => {
-    unlisten();
-    endBySignal(signal);
-  });
+  after(clock, waitMs, stopListening);
   for (const guard of guards) void guard.shutDown();
 }
 

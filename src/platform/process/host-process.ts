@@ -77,14 +77,14 @@ export function onProcessExit(listener: (code: number) => void): Cancel {
   return listenForExit(exitListeners, listener);
 }
 
-/** Whether a signal has a listener besides the caller's. */
-export function isHandledElsewhere(signal: StopSignal): boolean {
+/** Whether a signal has a listener besides the caller's `own`. */
+export function isHandledElsewhere(signal: StopSignal, own: number): boolean {
   // The listeners of the package signal-exit, versions 4 and 3, act only if there is no other.
   const observers = [
     Reflect.get(globalThis, Symbol.for('signal-exit emitter')),
     Reflect.get(process, '__signal_exit_emitter__'),
   ].reduce((sum: number, emitter) => sum + (Number(Object(emitter).count) || 0), 0);
-  return process.listenerCount(signal) - observers > 1;
+  return process.listenerCount(signal) - observers > own;
 }
 
 /** Ends the process as the signal would have. The caller must have removed its listener. */

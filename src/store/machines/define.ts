@@ -51,7 +51,11 @@ export interface StoreDefinition extends DefinitionFacts {
 /** @throws QuorateError `invalid-config` */
 export function checkDefinition(definition: unknown): asserts definition is StoreDefinition {
   if (!(definition instanceof MachineDefinition))
-    throw wrongValue('the definition', definition, 'the result of machine()');
+    throw wrongValue(
+      'the definition',
+      definition,
+      'the result of machine(), imported from the same copy of the package as the store',
+    );
   for (const option of ['from', 'migrate'] as const) {
     if (!definition[option]) continue;
     const text = `store.machine() has no versions, so remove \`${option}\`: to change the state's shape, add a field and fill it with a command`;
