@@ -1,13 +1,13 @@
 /** A limiter starts each callback from the end of the one before, and so in the async context of another job. */
 import { expect, it } from 'vitest';
 import type { Store } from '../../../src/store.ts';
-import { type Rig, rig } from '../support/rig.ts';
+import { rig } from '../support/rig.ts';
 
 const isFree = (store: Store, name: string) =>
   store.lock(name, () => true, { waitMs: 0 }).catch(() => false);
 
 /** A job that takes the lock `own` for 500 ms, and starts the returned limiter's callback inside it. */
-async function lender(t: Rig) {
+async function lender(t: ReturnType<typeof rig>) {
   let next = (): void => {};
   const lends = t.store.queue('lends');
   await lends.push(null, { delayMs: 100 });
