@@ -51,8 +51,8 @@ const rows: Row[] = [
   { label: 'set, 100 KB', call: 'set', ...large },
 ];
 /** Shorter than in other benchmarks, so that a run takes under two minutes. A p99 needs longer rounds. */
-const callRoundMs = Number(flags.ms ?? 600);
-const jobRoundMs = Number(flags.ms ?? 3_000);
+const callRoundMs = Number(flags.ms ?? 500);
+const jobRoundMs = Number(flags.ms ?? 2_000);
 const setsPerSecond = 3_000;
 const slowdownMax = 2;
 /** The least rate of hits under a lease, as a multiple of that of Keyv on Redis. */
@@ -90,8 +90,11 @@ async function printCalls([own, redis]: Systems): Promise<void> {
     for (const { system, order } of columns) {
       if (call === 'get') {
         await system.run(() => ({ ...order, do: 'fill' }));
-        const { medianMs } = await measureRound(system, { ...order, do: 'first get' });
-        if (order === columns[1]!.order && label.startsWith('get,'))
+        // Only a first get that is reported must be a lone call, which takes seconds for all keys.
+        const isReported = order === columns[1]!.order && label.startsWith('get,');
+        const lanes = isReported ? 1 : small.lanes;
+        const { medianMs } = await measureRound(system, { ...order, do: 'first get', lanes });
+        if (isReported)
           notes.push(`Median of a replica's first ${label}: ${medianMs.toFixed(1)} ms`);
       }
       await system.run(() => order);

@@ -135,8 +135,7 @@ async function measure(order: Extract<WorkerCommand, Workload>): Promise<Measure
       latenciesMs.push(performance.now() - startMs);
     }
   };
-  // The time of a first get is that of a lone call.
-  await Promise.all(Array.from({ length: order.do === 'fill' || setShare > 0 ? 32 : 1 }, lane));
+  await Promise.all(Array.from({ length: order.do === 'fill' ? 32 : lanes }, lane));
   return { count: calls, elapsedMs: 1, latenciesMs };
 }
 
