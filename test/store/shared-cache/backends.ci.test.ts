@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { Keyv } from 'keyv-5';
 import { expect, it, onTestFinished } from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
@@ -16,6 +17,7 @@ import {
   type Store,
   text,
 } from '../../../src/store.ts';
+import { releasedCheckout } from '../../compat/released.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { patienceMs, patientStore } from '../../processes/waiting.ts';
 import { rejects } from '../support/rig.ts';
@@ -101,6 +103,41 @@ it('a member on a worker thread serves hits under a lease, which a guest cannot 
     while (!(await isLocal(leased)));
   }
   expect(await isLocal(plain)).toBe(false);
+});
+
+it('a lease holder sees each write of a client of 0.8 once it is acknowledged', async (context) => {
+  const entry = pathToFileURL(`${await releasedCheckout(context, '5f9d711c')}/dist/src/store.js`);
+  const released: { openStore: typeof openStore } = await import(entry.href);
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-shared-cache-'));
+  const bucket = join(folder, 'bucket');
+  const options = {
+    ...patientStore,
+    logger,
+    listen: '127.0.0.1:0',
+    secret: 'of the test on loopback',
+  };
+  const member = await openStore({ ...options, dataDir: join(folder, 'a'), cluster: { bucket } });
+  onTestFinished(async () => {
+    await member.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+  const cluster = { bucket, role: 'client' } as const;
+  const client = await released.openStore({ ...options, dataDir: join(folder, 'b'), cluster });
+  onTestFinished(() => client.close());
+  const leased = member.sharedCache('c', undefined, { waitMs: patienceMs, readLeases: true });
+  const old = client.sharedCache('c');
+  const writes = [
+    [() => old.set('a', 'new'), 'new'],
+    [() => old.delete('a'), undefined],
+    [() => old.invalidate({ tags: ['x'] }), undefined],
+    [() => old.clear(), undefined],
+  ] as const;
+  for (const [write, expected] of writes) {
+    await leased.set('a', 'cached', { tags: ['x'] });
+    while ((await Promise.race([leased.get('a'), setImmediate()])) !== 'cached');
+    await write();
+    expect(await leased.get('a')).toBe(expected);
+  }
 });
 
 it('a batch of 50,000 entries works, also through Keyv', async () => {
