@@ -39,8 +39,11 @@ export class CachedKeyv {
     this.#call = call;
   }
 
-  async get(key: CachedKey): Promise<unknown> {
-    return ifOwn(key, await this.#cache.get(this.#nameOf(key)))?.value;
+  /** The value, or a promise of it. */
+  get(key: CachedKey): unknown {
+    const found = this.#cache.getSoon(this.#nameOf(key));
+    if (found instanceof Promise) return found.then((stored) => ifOwn(key, stored)?.value);
+    return ifOwn(key, found)?.value;
   }
 
   async getMany(keys: readonly CachedKey[]): Promise<unknown[]> {

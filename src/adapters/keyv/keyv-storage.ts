@@ -89,7 +89,7 @@ export class KeyvStorage {
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    if (this.#cached) return (await this.#cached.get(this.#cachedKey(key))) as Value | undefined;
+    if (this.#cached) return this.#cached.get(this.#cachedKey(key)) as Value | undefined;
     const [place, ...older] = this.#placesOf(key);
     // For a namespace with a colon, first read the key that release 0.3 used. `set()` deletes it,
     // so if it exists, an instance still on 0.3 wrote it later, during a rollout.

@@ -123,9 +123,16 @@ export class SharedCache<Value, Given = Value> {
    */
   async get(key: string): Promise<Value | undefined> {
     checkKey(key);
-    const leased = this.#state.leased(key);
-    const value = leased ? this.#decode(leased) : this.#read(key);
+    const value = this.#find(key);
     return this.#counted(value instanceof Promise ? await value : value);
+  }
+
+  /** @internal Like `get()`, but a hit under a lease needs no promise, which costs an adapter as much as the hit. */
+  getSoon(key: string): Value | undefined | Promise<Value | undefined> {
+    const value = this.#find(key);
+    return value instanceof Promise
+      ? value.then((each) => this.#counted(each))
+      : this.#counted(value);
   }
 
   /**
@@ -266,6 +273,11 @@ export class SharedCache<Value, Given = Value> {
     const cache = new SharedCache(this.#core, this.name, format, {});
     cache.#aliasesOf = aliasesOf;
     return cache;
+  }
+
+  #find(key: string): Value | undefined | Promise<Value | undefined> {
+    const leased = this.#state.leased(key);
+    return leased ? this.#decode(leased) : this.#read(key);
   }
 
   async #read(key: string, onStamp?: (stamp: number) => void): Promise<Value | undefined> {
