@@ -1,7 +1,9 @@
 /** `quorate/next`: makes a revalidation in Next.js reach every replica. */
 import { sharedHandler, unsharedHandler } from './adapters/next/handler.ts';
-import { nextModules } from './adapters/next/next-modules.ts';
+import { type NextModules, nextModules } from './adapters/next/next-modules.ts';
 import { NextRequests } from './adapters/next/next-requests.ts';
+import { wrapServer } from './adapters/next/next-server.ts';
+import { SharedTags, type SharedTagsInit } from './adapters/next/shared-tags.ts';
 import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { peerPackage } from './platform/application-package.ts';
 import { ForeignServer } from './platform/http/foreign-server.ts';
@@ -26,18 +28,35 @@ export type CacheHandler = new (context: never) => object;
 
 const optionNames: NamesOf<CacheHandlerOptions> = { readLeases: 'boolean' };
 
-/** One for the process, although Next loads the application's module several times. */
-let requests: NextRequests | undefined;
+let server: ForeignServer | undefined;
 
-function followRequests(): NextRequests {
-  const { PORT, NEXT_MANUAL_SIG_HANDLE } = process.env;
-  const server = new ForeignServer(new NodeClock(), Number(PORT));
-  const followed = new NextRequests(server, jsonLogger({ level: 'warn' }));
-  // Next's interface for hosting platforms. It replaces Next's own wait, which only its signal handler uses.
-  const context = Symbol.for('@next/request-context');
-  if (NEXT_MANUAL_SIG_HANDLE && !(context in globalThis))
-    Reflect.set(globalThis, context, { get: () => followed });
-  return followed;
+/** Next loads the application's module several times, and uses one of the handlers. Only that one changes Next. */
+function share(next: NextModules, open: SharedTagsInit['open'], readLeases: boolean): CacheHandler {
+  const [clock, logger] = [new NodeClock(), jsonLogger({ level: 'warn' })];
+  server ??= new ForeignServer(clock, Number(process.env.PORT));
+  const requests = new NextRequests(server, logger);
+  async function beforeExit(): Promise<void> {
+    await requests.backgroundEnded();
+    // A custom server does not exit then, and may close Next as a part of the store's shutdown.
+    if (process.title.startsWith('next-server')) await requests.storeClosed(clock);
+  }
+  const tags = new SharedTags({
+    open,
+    onOpen: (store) => requests.finishInDrainOf(store),
+    readLeases,
+    clock,
+    nowMs: () => performance.timeOrigin + performance.now(),
+    logger,
+    detached: AsyncLocalStorage.snapshot(),
+  });
+  tags.onStart(() => {
+    wrapServer(next.server(), tags.times, beforeExit);
+    // Next's interface for hosting platforms. It replaces the wait in Next's `close()`.
+    const context = Symbol.for('@next/request-context');
+    if (!(context in globalThis)) Reflect.set(globalThis, context, { get: () => requests });
+  });
+  next.shareDefaultHandler();
+  return sharedHandler(next, tags, `${process.pid}@${performance.timeOrigin}`);
 }
 
 /**
@@ -56,15 +75,5 @@ export function cacheHandler(
   const next = nextModules(peerPackage);
   const { NEXT_PHASE, __NEXT_DEV_SERVER } = process.env;
   if (NEXT_PHASE === 'phase-production-build' || __NEXT_DEV_SERVER) return unsharedHandler(next);
-  requests ??= followRequests();
-  const init = {
-    open,
-    onOpen: (store: Store) => requests?.finishInDrainOf(store.core),
-    readLeases,
-    clock: new NodeClock(),
-    nowMs: () => performance.timeOrigin + performance.now(),
-    logger: jsonLogger({ level: 'warn' }),
-    detached: AsyncLocalStorage.snapshot(),
-  };
-  return sharedHandler(next, init, `${process.pid}@${performance.timeOrigin}`);
+  return share(next, open, readLeases);
 }

@@ -10,7 +10,7 @@ export function sharedStore() {
   return globalThis.sharedStore;
 }
 
-/** Next runs the HTTP server, so there is no `port`. Set NEXT_MANUAL_SIG_HANDLE, or Next exits before jobs drain. */
+/** Next runs the HTTP server, so there is no `port`. */
 function open() {
   const { cluster, ...fleet } = JSON.parse(process.env.FLEET ?? '{}');
   const options = {

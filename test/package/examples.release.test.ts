@@ -62,7 +62,7 @@ async function running(
   project.run('npm', ['run', '--if-present', 'prestart'], { cwd });
   const [script, ...args] = program;
   const address = /listening on port (\d+)|http:\/\/127\.0\.0\.1:(\d+)/;
-  const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read', NEXT_MANUAL_SIG_HANDLE: 'true' };
+  const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read' };
   const application = new Program(name, join(cwd, script), args, undefined, { cwd, env });
   try {
     await until(`${name} to listen`, () => {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { freePort } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
+import { patienceMs, patientStore } from '../processes/waiting.ts';
 import { NewProject } from './new-project.ts';
 import { sharedDirectory } from './shared-files.ts';
 import { orNewest } from './versions.ts';
@@ -14,6 +15,33 @@ const example = join(import.meta.dirname, '../../examples/next');
 const { dependencies } = JSON.parse(readFileSync(join(example, 'package.json'), 'utf8'));
 const packages = Object.entries(dependencies).map((each) => orNewest(each.join('@')));
 const quiet = ['--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline'];
+/** With the default of 5 s, a slow test may reuse a connection just as the server closes it. */
+const keepAliveMs = '3600000';
+
+/** Lets a test hold one read of the price after it has its result: `hold` becomes `held`, until that is removed. */
+const heldDatabase = `
+  import { existsSync } from 'node:fs';
+  import { rename } from 'node:fs/promises';
+  import { setTimeout } from 'node:timers/promises';
+  import { after } from 'next/server';
+  import * as real from './real-database.js';
+  const [hold, held, later] = ['.hold', '.held', '.later'].map((end) => process.env.PRICE_FILE + end);
+  async function untilRemoved(file) {
+    while (existsSync(/* turbopackIgnore: true */ file)) await setTimeout(10);
+  }
+  export async function readPrice() {
+    const price = await real.readPrice();
+    await rename(hold, held).then(() => untilRemoved(held), () => {});
+    return price;
+  }
+  export async function writePrice(price) {
+    await real.writePrice(price);
+    if (existsSync(/* turbopackIgnore: true */ later))
+      after(async () => {
+        await untilRemoved(later);
+        console.log('after() counted', await (await globalThis.sharedStore).counter('after').add());
+      });
+  }`;
 
 /** A read-only project with the example's dependencies. */
 export function installedNext(project: NewProject): string {
@@ -43,6 +71,9 @@ export class NextApp {
   install(): void {
     const { project } = this;
     cpSync(example, project.folder, { recursive: true });
+    const database = join(project.folder, 'app', 'database.js');
+    renameSync(database, join(project.folder, 'app', 'real-database.js'));
+    writeFileSync(database, heldDatabase);
     project.run('cp', ['-al', join(installedNext(project), 'node_modules'), '.']);
     project.installPackage(...packages);
   }
@@ -50,7 +81,8 @@ export class NextApp {
   build(...flags: string[]): void {
     const { project } = this;
     const config = readFileSync(this.#config, 'utf8');
-    const settings = "output: 'standalone', experimental: { cpus: 1 },";
+    const cheap = 'cpus: 1, turbopackSourceMaps: false, turbopackFileSystemCacheForBuild: false';
+    const settings = `output: 'standalone', experimental: { ${cheap} },`;
     writeFileSync(this.#config, config.replace('withQuorate({', `$& ${settings}`));
     project.run('env', [
       'NEXT_TELEMETRY_DISABLED=1',
@@ -66,9 +98,11 @@ export class NextApp {
   /** A new container: its disk has only what the build left. */
   replica(env: Record<string, string> = {}): Promise<NextServer> {
     const folder = mkdtempSync(join(this.#host.folder, 'replica-'));
+    // The links in it still lead to the image, so the bundles load a second copy of Quorate.
     cpSync(join(this.#image, '.next'), join(folder, '.next'), { recursive: true });
     this.#host.run('cp', ['-aln', `${this.#image}/.`, folder]);
-    const own = { NEXT_MANUAL_SIG_HANDLE: 'true', STORE_BUCKET: this.bucket, ...env };
+    const FLEET = JSON.stringify({ ...patientStore, cluster: { leaveTimeoutMs: patienceMs } });
+    const own = { STORE_BUCKET: this.bucket, FLEET, KEEP_ALIVE_TIMEOUT: keepAliveMs, ...env };
     return this.#start(folder, join(folder, 'server.js'), [], own);
   }
 
@@ -82,7 +116,8 @@ export class NextApp {
     const manifest = JSON.parse(readFileSync(file, 'utf8'));
     Object.assign(manifest.config, { cacheHandler: undefined, cacheHandlers: {} });
     writeFileSync(file, JSON.stringify(manifest));
-    return this.#start(folder, this.#cli, ['start', '-H', '127.0.0.1'], {});
+    const args = ['start', '-H', '127.0.0.1', '--keepAliveTimeout', keepAliveMs];
+    return this.#start(folder, this.#cli, args, {});
   }
 
   dev(): Promise<NextServer> {

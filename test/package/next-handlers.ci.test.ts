@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { WorkStore } from '../../src/adapters/next/next-modules.ts';
 import { idOf, slotOf } from '../../src/adapters/next/revalidation.ts';
 import { QuorateError } from '../../src/base/errors.ts';
 import { revisionsPerRestore } from '../../src/member/backup/restore-bumps.ts';
@@ -12,7 +13,14 @@ import { failing, forever, losingReply, numbers, override, rig } from '../store/
 import { modes } from '../store/support/virtual-cluster.ts';
 import { NewProject, runMsMax } from './new-project.ts';
 import { installedNext } from './next-app.ts';
-import { kinds, nextReplica, nowMs, type ReplicaOptions } from './next-rig.ts';
+import {
+  holdWatches,
+  kinds,
+  nextReplica,
+  nowMs,
+  type ReplicaOptions,
+  tagInSlotOf,
+} from './next-rig.ts';
 
 const scratch = new NewProject();
 const folders = { project: '', scratch: scratch.folder };
@@ -31,28 +39,6 @@ function replicas(options: ReplicaOptions = {}, mode: (typeof modes)[number] = '
   };
   const [a, b] = [on(base.store, options), on(base.other)];
   return { ...base, a, b, added: (own?: ReplicaOptions) => on(base.cluster.open(), own) };
-}
-
-/** Holds back what the store's watches receive, until the returned function is called. */
-function holdWatches({ core }: Store): () => void {
-  const { backend } = core.client;
-  const watch = backend.watch.bind(backend);
-  let held: (() => unknown)[] | undefined = [];
-  backend.watch = (range, receiver) =>
-    watch(range, {
-      ...receiver,
-      received: (...args) =>
-        held ? held.push(() => receiver.received(...args)) > 0 : receiver.received(...args),
-    });
-  return () => {
-    for (const deliver of held ?? []) deliver();
-    held = undefined;
-  };
-}
-
-function tagInSlotOf(tag: string): string {
-  for (let at = 0; ; at++)
-    if (slotOf(idOf(`user-${at}`)) === slotOf(idOf(tag))) return `user-${at}`;
 }
 
 describe.each(kinds)('a %s', (kind) => {
@@ -86,7 +72,7 @@ describe.each(kinds)('a %s', (kind) => {
     const { a, b } = replicas();
     const slow = await a.read(kind);
     await b.revalidate(['tag'], durations);
-    await a.Handler.refreshTags();
+    await a.refresh();
     await delay(2);
     await slow.store();
     expect(await a.found(kind)).toBe(found);
@@ -157,7 +143,7 @@ describe.each(['page', 'fetch'] as const)('a %s on disk', (kind) => {
     const opened = Promise.withResolvers<Store>();
     const starting = added({ disk: a.disk, open: () => opened.promise });
     expect(await starting.found('page', 'untagged', [])).toBe('fresh');
-    await cluster.within(250, starting.Handler.refreshTags());
+    await cluster.within(250, starting.refresh());
     expect(await starting.found(kind)).toBe('miss');
     opened.resolve(cluster.open());
     await pass(1);
@@ -179,6 +165,62 @@ test.each(['tag', '_N_T_/layout'])(
     expect([await a.found('function', 'outer'), await a.found('page')]).toEqual(['miss', 'miss']);
   },
 );
+
+describe("a request's 'use cache' call", () => {
+  /** Does what Next does before it joins a call, and as the leader of one. */
+  function requestOn({ next, Handler }: ReturnType<typeof nextReplica>) {
+    const work: WorkStore = { pendingCacheInvocations: new Map() };
+    const storage = next.workAsyncStorage;
+    storage.run(work, () => {});
+    const completed = work.completedCacheInvocations!;
+    function lead(suffix = '') {
+      const {
+        promise: pendingCompletion,
+        resolve: end,
+        reject: fail,
+      } = Promise.withResolvers<void>();
+      const call = Promise.resolve({ entry: { pendingMetadata: {}, pendingCompletion } });
+      work.pendingCacheInvocations!.set('key', call);
+      const read = storage.run(work, () => Handler.get(`key${suffix}`, []));
+      return { call, read, end, fail };
+    }
+    return { completed, lead };
+  }
+
+  test.each([
+    ['end', ''],
+    ['fail', '[["lang","en"]]'],
+  ] as const)(
+    'waits for an overtaken one to %s, although the watch lags',
+    async (ending, suffix) => {
+      const { a, b, store } = replicas();
+      const release = holdWatches(store);
+      await a.refresh();
+      const leader = requestOn(a).lead(suffix);
+      await leader.read;
+      await requestOn(a).completed.get('key');
+      await b.revalidate(['tag']);
+      const later = requestOn(a).completed.get('key');
+      release();
+      expect(await Promise.race([later, delay(20, 'waits')])).toBe('waits');
+      leader[ending]();
+      await later;
+      expect(requestOn(a).completed.get('key')).toBeUndefined();
+    },
+  );
+
+  test('is not kept for the rest of the request, unless it is private', async () => {
+    const { a } = replicas();
+    await a.refresh();
+    const { completed, lead } = requestOn(a);
+    const { call, read, end } = lead();
+    end();
+    await read;
+    await delay(1);
+    for (const key of ['key', 'private']) completed.set(key, call);
+    expect([completed.get('key'), completed.get('private')]).toEqual([undefined, call]);
+  });
+});
 
 test('calls that always overlap are cached again after a revalidation', async () => {
   const { a, b } = replicas();
@@ -228,7 +270,7 @@ describe.each([false, true])('without a quorum, with readLeases %s', (readLeases
     const { a, b, store, cluster, within, pass, logged } = replicas({ readLeases });
     for (const key of ['kept', 'expired', 'own']) await a.load('function', key, [key]);
     await b.revalidate(['expired']);
-    await a.Handler.refreshTags();
+    await a.refresh();
     cluster.setConnected(store, false);
     await pass(200);
     async function action() {
@@ -255,7 +297,7 @@ describe.each([false, true])('without a quorum, with readLeases %s', (readLeases
     await a.load('function');
     cluster.setConnected(store, false);
     await pass(200);
-    await within(249, a.Handler.refreshTags());
+    await within(249, a.refresh());
     cluster.setConnected(store, true);
     await pass(5_000);
     await b.revalidate(['tag']);
@@ -329,7 +371,7 @@ describe('a revalidation', () => {
   test('is sent before the store closes, or logged as lost', async () => {
     const { a, b, store, inject, sleep, within, pass, cluster } = replicas();
     await b.load('function');
-    await a.Handler.refreshTags();
+    await a.refresh();
     inject('write', (send) => sleep(1_000).then(failing('access-denied')).then(send));
     void a.revalidate(['tag']);
     await pass(1);
@@ -411,7 +453,7 @@ describe('a revalidation that the store has lost', () => {
       override(store.core.client.backend, { range });
       vi.spyOn(store.core.executor, 'run').mockImplementation(forever);
       const started = added({ disk: a.disk, open: () => store });
-      await within(249, started.Handler.refreshTags());
+      await within(249, started.refresh());
       expect(await started.found('page')).toBe(found);
     },
   );
@@ -449,7 +491,7 @@ test.each([
   await a.load('function');
   for (let request = 0; request < 3; request++) {
     await pass(10);
-    await a.Handler.refreshTags();
+    await a.refresh();
   }
   const before = requests.length;
   expect(await a.found('function')).toBe('fresh');

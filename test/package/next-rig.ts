@@ -4,8 +4,13 @@ import { mkdtempSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { sharedHandler } from '../../src/adapters/next/handler.ts';
-import { nextModules } from '../../src/adapters/next/next-modules.ts';
-import type { SharedTagsInit } from '../../src/adapters/next/shared-tags.ts';
+import {
+  type NextModules,
+  nextModules,
+  type WorkStore,
+} from '../../src/adapters/next/next-modules.ts';
+import { idOf, slotOf } from '../../src/adapters/next/revalidation.ts';
+import { SharedTags, type SharedTagsInit } from '../../src/adapters/next/shared-tags.ts';
 import type { Store } from '../../src/store.ts';
 import type { VirtualCluster } from '../store/support/virtual-cluster.ts';
 
@@ -47,7 +52,9 @@ export function nextReplica(
   const require = freshNext(project);
   const { IncrementalCache } = require('next/dist/server/lib/incremental-cache/index.js');
   const { nodeFs } = require('next/dist/server/lib/node-fs-methods.js');
-  const next = nextModules(require);
+  // Next keeps this one in a global.
+  const workAsyncStorage: NextModules['workAsyncStorage'] = new AsyncLocalStorage<WorkStore>();
+  const next = { ...nextModules(require), workAsyncStorage };
   const defaults: SharedTagsInit = {
     open: () => store,
     readLeases: false,
@@ -56,7 +63,8 @@ export function nextReplica(
     logger: store.core.logger,
     detached: AsyncLocalStorage.snapshot(),
   };
-  const Handler = sharedHandler(next, { ...defaults, ...init }, `process ${++processes}`);
+  const shared = new SharedTags({ ...defaults, ...init });
+  const Handler = sharedHandler(next, shared, `process ${++processes}`);
   const previewProps = { previewModeId: 'id' };
   const request = (CurCacheHandler: unknown = Handler) =>
     new IncrementalCache({
@@ -71,7 +79,6 @@ export function nextReplica(
     });
 
   async function readFunction(key: string, tags: string[]): Promise<Read> {
-    await Handler.refreshTags();
     const entry = await Handler.get(key, ['_N_T_/layout']);
     const loaded = { tags, timestamp: nowMs(), revalidate: 900, expire: 900, stale: 0 };
     return {
@@ -109,6 +116,7 @@ export function nextReplica(
     disk,
     next,
     request,
+    refresh: () => shared.refresh(),
     read,
     found: async (...args: Parameters<typeof read>) => (await read(...args)).found,
     load: async (...args: Parameters<typeof read>) => (await read(...args)).store(),
@@ -119,3 +127,27 @@ export function nextReplica(
     },
   };
 }
+
+/** Holds back what the store's watches receive, until the returned function is called. */
+export function holdWatches({ core }: Store): () => void {
+  const { backend } = core.client;
+  const watch = backend.watch.bind(backend);
+  let held: (() => unknown)[] | undefined = [];
+  backend.watch = (range, receiver) =>
+    watch(range, {
+      ...receiver,
+      received: (...args) =>
+        held ? held.push(() => receiver.received(...args)) > 0 : receiver.received(...args),
+    });
+  return () => {
+    for (const deliver of held ?? []) deliver();
+    held = undefined;
+  };
+}
+
+/** The search hashes about 65,000 tags. */
+const collisions = new Map<number, string>();
+export const tagInSlotOf = (tag: string): string =>
+  collisions.getOrInsertComputed(slotOf(idOf(tag)), (slot) => {
+    for (let at = 0; ; at++) if (slotOf(idOf(`user-${at}`)) === slot) return `user-${at}`;
+  });

@@ -16,7 +16,7 @@ const untraced = [
 const absolute = /^(file:\/\/|[/\\]|[a-z]:[/\\])/i;
 
 /**
- * Returns a Next.js configuration that uses `module` as its `cacheHandler` and `cacheHandlers`, keeps Quorate
+ * Returns a Next.js configuration that uses `module` for all of its caches, keeps Quorate
  * out of the bundles, and includes it in standalone output.
  *
  * @param module the absolute path or file URL of the module whose default export is a `cacheHandler()`
@@ -34,7 +34,7 @@ export function withQuorate<Config extends object>(config: Config, module: strin
     throw wrongValue('a cache handler', other, 'left out, because withQuorate() sets them');
   return {
     ...config,
-    cacheHandler: module,
+    // Next loads these before a request's `cacheHandler`, and the module makes it the default one.
     cacheHandlers: { ...cacheHandlers, default: module, remote: module },
     serverExternalPackages: [...new Set(given.serverExternalPackages).add('quorate')],
     outputFileTracingIncludes: { ...includes, '/**': [...(includes['/**'] ?? []), ...untraced] },

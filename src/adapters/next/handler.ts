@@ -12,7 +12,9 @@ import type {
   GetContext,
   NextModules,
 } from './next-modules.ts';
-import { SharedTags, type SharedTagsInit } from './shared-tags.ts';
+import { RequestCalls } from './request-calls.ts';
+import { RunningLoads } from './running-loads.ts';
+import type { SharedTags } from './shared-tags.ts';
 
 /**
  * Next stamps a page or a `fetch` when it is stored, which hides a revalidation during its load. So we add when
@@ -44,9 +46,8 @@ export function unsharedHandler(next: NextModules) {
 }
 
 /** @param processId differs for every process that may have written to the same disk */
-export function sharedHandler(next: NextModules, init: SharedTagsInit, processId: string): Handler {
-  const { nowMs } = init;
-  const tags = new SharedTags(init);
+export function sharedHandler(next: NextModules, tags: SharedTags, processId: string): Handler {
+  const { nowMs } = tags;
   /** Only the class is told the size, and a request constructs it before it calls a function. */
   let bytesMax = bytesMaxDefault;
   const functions = functionHandler(next, tags, () => bytesMax);
@@ -58,6 +59,8 @@ export function sharedHandler(next: NextModules, init: SharedTagsInit, processId
     /** By key, the first `get()` that no `set()` has followed. A load begins after it. */
     readonly #readMs = new Map<string, number>();
     #refreshed: Promise<void> | undefined;
+    /** Resolves when the request's revalidations so far are acknowledged, or the store is late. */
+    revalidated: Promise<unknown> | undefined;
 
     constructor(context: FileCacheContext) {
       this.#files = new next.FileSystemCache(context);
@@ -65,12 +68,16 @@ export function sharedHandler(next: NextModules, init: SharedTagsInit, processId
       void tags.open();
     }
 
+    refresh(): Promise<void> {
+      this.#refreshed ??= tags.refresh();
+      return this.#refreshed;
+    }
+
     async get(key: string, context: GetContext): Promise<FileEntry | null> {
       const entry = await this.#files.get(key, context);
       const names = tagsOf(entry, context);
       if (entry !== null && names.length === 0) return entry;
-      this.#refreshed ??= tags.refresh();
-      await this.#refreshed;
+      await this.refresh();
       this.#readMs.getOrInsert(key, nowMs());
       if (entry === null) return null;
       const marked = entry.value?.kind === 'FETCH' ? entry.value : entry.cacheControl;
@@ -90,7 +97,9 @@ export function sharedHandler(next: NextModules, init: SharedTagsInit, processId
     }
 
     revalidateTag(names: string | readonly string[], durations?: Durations): Promise<void> {
-      return functions.updateTags([names].flat(), durations);
+      const sent = functions.updateTags([names].flat(), durations);
+      this.revalidated = Promise.all([this.revalidated, sent]);
+      return sent;
     }
 
     resetRequestCache(): void {
@@ -104,8 +113,22 @@ export function sharedHandler(next: NextModules, init: SharedTagsInit, processId
 function functionHandler(next: NextModules, tags: SharedTags, bytesMax: () => number) {
   let created: FunctionCache | undefined;
   const entries = () => (created ??= next.createDefaultCacheHandler(bytesMax()));
+  const loads = new RunningLoads(tags.times);
+  const { workAsyncStorage: storage } = next;
+  tags.onStart(() => {
+    const run = storage.run.bind(storage);
+    storage.run = (work, ...rest) => {
+      if (work) work.completedCacheInvocations ??= new RequestCalls(work, tags, loads);
+      return run(work, ...rest);
+    };
+  });
+  const requestCalls = (): RequestCalls | undefined => {
+    const calls = storage.getStore()?.completedCacheInvocations;
+    return calls instanceof RequestCalls ? calls : undefined;
+  };
   return {
     async get(key: string, softTags: readonly string[]): Promise<FunctionEntry | undefined> {
+      await (requestCalls()?.lead(key) ?? tags.refresh());
       const entry = await entries().get(key, softTags);
       if (entry === undefined) return undefined;
       const verdict = tags.times.judge([...entry.tags, ...softTags], entry.timestamp);
@@ -117,7 +140,8 @@ function functionHandler(next: NextModules, tags: SharedTags, bytesMax: () => nu
       const entry = await pending;
       tags.times.noteLoadEnd(entry.tags, entry.timestamp);
     },
-    refreshTags: (): Promise<void> => tags.refresh(),
+    /** `get()` catches up. During a wait here, others could join a call whose key we don't know yet. */
+    refreshTags: async (): Promise<void> => requestCalls()?.reset(),
     /** Tells Next that `get()` checks the path's tags. */
     getExpiration: async (): Promise<number> => Number.POSITIVE_INFINITY,
     updateTags(names: readonly string[], durations?: Durations): Promise<void> {

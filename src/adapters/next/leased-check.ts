@@ -33,9 +33,15 @@ export class LeasedCheck {
     this.#catchUp = catchUp;
   }
 
-  /** Has the effect of catching up. A request never waits for a renewal, which a dead holder can delay. */
-  async run(): Promise<void> {
-    if (this.#proven > 0 && (await this.#cache.get(this.#key)) === this.#proven) return;
+  /** Has the effect of catching up. Undefined if that is known at once. */
+  run(): Promise<void> | undefined {
+    const found = this.#proven > 0 ? this.#cache.getSoon(this.#key) : undefined;
+    return found === this.#proven ? undefined : this.#confirm(found);
+  }
+
+  /** A request never waits for a renewal, which a dead holder can delay. */
+  async #confirm(found: unknown): Promise<void> {
+    if ((await found) === this.#proven) return;
     await this.#catchUp();
     if (this.#core.executor.cluster.mayUse('native', 'readLeases')) this.#renewal ??= this.#renew();
   }

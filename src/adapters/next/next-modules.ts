@@ -1,5 +1,6 @@
-/** The three private modules of Next that hold its entries, and the parts of its interfaces that we read. */
+/** The private modules of Next that we use, and the parts of its interfaces that we read. */
 import { QuorateError } from '../../base/errors.ts';
+import { AsyncLocalStorage } from '../../platform/process/async-context.ts';
 
 export interface Durations {
   /** In seconds. */
@@ -39,10 +40,56 @@ export interface FunctionCache {
   set(key: string, entry: Promise<FunctionEntry>): Promise<void>;
 }
 
+export interface CallResult {
+  readonly entry?: { readonly pendingMetadata: unknown; readonly pendingCompletion?: unknown };
+}
+
+/** The state of a request. */
+export interface WorkStore {
+  readonly pendingCacheInvocations?: Map<string, Promise<CallResult>>;
+  completedCacheInvocations?: Map<string, Promise<CallResult>>;
+}
+
+interface WithHandler {
+  readonly incrementalCache: {
+    readonly cacheHandler: { refresh(): Promise<void>; readonly revalidated: unknown };
+  };
+}
+
+export interface ResponseCache {
+  readonly getBatcher: { readonly pending: Map<string, unknown> };
+  get(key: string | null, render: unknown, context: WithHandler): Promise<unknown>;
+  revalidate(key: string, ...rest: unknown[]): Promise<unknown>;
+}
+
+export interface RouteModule {
+  getResponseCache(request: unknown): ResponseCache;
+  /** Only a route handler has it. */
+  handle?(request: unknown, context: { readonly renderOpts: WithHandler }): Promise<unknown>;
+}
+
+export interface NextServer {
+  findPageComponents(page: {
+    readonly isAppPath: boolean;
+  }): Promise<{ readonly components: { readonly routeModule?: RouteModule } } | null>;
+  close(): Promise<void>;
+}
+
 export interface NextModules {
   readonly FileSystemCache: new (context: FileCacheContext) => FileCache;
   readonly createDefaultCacheHandler: (bytesMax: number) => FunctionCache;
   readonly tagsManifest: Map<string, { stale?: number }>;
+  readonly workAsyncStorage: {
+    getStore(): WorkStore | undefined;
+    run(store: WorkStore | undefined, ...rest: unknown[]): unknown;
+  };
+  /**
+   * Makes `cacheHandlers.default` the `cacheHandler` too, in the way of hosting platforms. Next would import
+   * one that its configuration names three times for each request.
+   */
+  shareDefaultHandler(): void;
+  /** The prototype. Loading it changes the process's globals, so only a process that runs it may ask. */
+  server(): NextServer;
 }
 
 const supported = 'Next.js 16.5 or a later 16';
@@ -56,21 +103,63 @@ export function nextModules(load: (name: string) => unknown): NextModules {
   const [major, minor] = version.split('.').map(Number);
   if (major < 16 || (major === 16 && minor < 5)) throw unsupported(`found ${version}: upgrade it`);
   const read = <Found>(file: string, name: string, isValid: (found: never) => boolean): Found => {
-    const found = Object(load(`next/dist/server/lib/${file}.js`))[name];
+    const found = Object(load(`next/dist/server/${file}.js`))[name];
     if (isValid(found as never)) return found;
     throw unsupported(`${version} has changed ${name} in ${file}.js: upgrade Quorate`);
   };
-  const isCache = (found: Partial<FileCache> | undefined): boolean =>
-    typeof found?.get === 'function' && typeof found.set === 'function';
+  const has = (found: unknown, ...methods: string[]): boolean =>
+    methods.every((name) => typeof Object(found)[name] === 'function');
+  const isCache = (found: unknown): boolean => has(found, 'get', 'set');
+  // Next's modules expect it there, and an application may load us before Next has set it.
+  if (!('AsyncLocalStorage' in globalThis)) Object.assign(globalThis, { AsyncLocalStorage });
   return {
-    FileSystemCache: read('incremental-cache/file-system-cache', 'default', (found) =>
+    FileSystemCache: read('lib/incremental-cache/file-system-cache', 'default', (found) =>
       isCache(Object(found).prototype),
     ),
     createDefaultCacheHandler: read(
-      'cache-handlers/default',
+      'lib/cache-handlers/default',
       'createDefaultCacheHandler',
       (found: unknown) => typeof found === 'function' && isCache(found(0)),
     ),
-    tagsManifest: read('incremental-cache/tags-manifest.external', 'tagsManifest', isCache),
+    tagsManifest: read('lib/incremental-cache/tags-manifest.external', 'tagsManifest', isCache),
+    workAsyncStorage: read('app-render/work-async-storage.external', 'workAsyncStorage', (found) =>
+      has(found, 'run', 'getStore'),
+    ),
+    shareDefaultHandler() {
+      const entries = read<() => Iterable<[string, unknown]> | undefined>(
+        'use-cache/handlers',
+        'getCacheHandlerEntries',
+        (found) => typeof found === 'function',
+      );
+      const symbol = Symbol.for('@next/cache-handlers');
+      const platform = Reflect.get(globalThis, symbol) ?? {};
+      Reflect.set(globalThis, symbol, platform);
+      const use = (get: () => unknown) =>
+        Object.defineProperty(platform, 'FetchCache', { get, configurable: true });
+      class Probe {}
+      use(() => Probe);
+      const options = { requestHeaders: {}, previewProps: {}, prerenderManifest: {} };
+      read('lib/incremental-cache/index', 'IncrementalCache', (found) => {
+        return made(found, options).cacheHandler instanceof Probe;
+      });
+      use(() => {
+        for (const [kind, handler] of entries() ?? [])
+          if (kind === 'default' && typeof handler === 'function') return handler;
+        return undefined;
+      });
+    },
+    server() {
+      read('response-cache/index', 'default', (found) => {
+        const cache = made(found, { route: 'image' });
+        return has(cache, 'get', 'revalidate') && cache.getBatcher?.pending instanceof Map;
+      });
+      return read<{ prototype: NextServer }>('next-server', 'default', (found) =>
+        has(Object(found).prototype, 'findPageComponents', 'close'),
+      ).prototype;
+    },
   };
+}
+
+function made(found: unknown, options: object) {
+  return typeof found === 'function' ? Reflect.construct(found, [options]) : {};
 }

@@ -36,9 +36,12 @@ const reopenMs = 5_000;
 
 export class SharedTags {
   readonly times: TagTimes;
+  readonly nowMs: () => number;
   readonly #init: SharedTagsInit;
   #state: 'responsive' | 'late' = 'responsive';
   #opened: Promise<StoredTags> | undefined;
+  #stored: StoredTags | undefined;
+  readonly #setups: (() => void)[] = [];
   /** By slot, which bounds it. */
   readonly #unsent = new Map<number, Revalidation>();
   /** Resolves when what is unsent now has been acknowledged. */
@@ -47,11 +50,18 @@ export class SharedTags {
 
   constructor(init: SharedTagsInit) {
     this.#init = init;
+    this.nowMs = init.nowMs;
     this.times = new TagTimes(init.nowMs);
+  }
+
+  /** The first request calls it. An error fails that request, and the next one calls it again. */
+  onStart(setup: () => void): void {
+    this.#setups.push(setup);
   }
 
   /** Opens the store on the first call. It never rejects. */
   open(): Promise<StoredTags> {
+    for (; this.#setups.length > 0; this.#setups.shift()) this.#setups[0]!();
     this.#opened ??= this.#init.detached(() => this.#keepOpening());
     return this.#opened;
   }
@@ -98,15 +108,15 @@ export class SharedTags {
     this.#sending = undefined;
   }
 
-  async #await(check: (stored: StoredTags) => Promise<unknown>): Promise<void> {
+  async #await(check: (stored: StoredTags) => Promise<void> | undefined): Promise<void> {
     if (this.#state === 'late') return;
-    const outcome = this.open()
-      .then(check)
-      .then(
-        () => 'done',
-        // The check in the background meets the same error, and logs it.
-        () => 'failed',
-      );
+    const checking = this.#stored ? check(this.#stored) : this.open().then(check);
+    if (checking === undefined) return;
+    const outcome = checking.then(
+      () => 'done',
+      // The check in the background meets the same error, and logs it.
+      () => 'failed',
+    );
     let result: string | undefined;
     for (let slice = 0; slice < checkSlices && result === undefined; slice++)
       result = await waitAtMost(this.#init.clock, sliceMs, outcome);
@@ -131,7 +141,8 @@ export class SharedTags {
         if (typeof store?.sharedCache !== 'function')
           throw wrongValue('the result of the function given to cacheHandler()', store, 'a store');
         this.#init.onOpen?.(store);
-        return new StoredTags(store, this.times, readLeases);
+        this.#stored = new StoredTags(store, this.times, readLeases);
+        return this.#stored;
       } catch (err) {
         logger.error(
           { err },

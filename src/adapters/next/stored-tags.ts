@@ -55,8 +55,8 @@ export class StoredTags {
     feed.start();
   }
 
-  /** Resolves once this process has every acknowledged revalidation. */
-  check(): Promise<void> {
+  /** Resolves once this process has every acknowledged revalidation. Undefined if it has already. */
+  check(): Promise<void> | undefined {
     return this.#readLeases ? this.#leased.run() : this.catchUp();
   }
 

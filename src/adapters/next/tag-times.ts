@@ -30,6 +30,8 @@ const laterOf = (one: Stamps | undefined, other: Stamps | undefined): Stamps | u
   latestOf(one) > latestOf(other) ? one : other;
 
 export class TagTimes {
+  /** Counts the revalidations, and the losses of them. */
+  arrivals = 0;
   readonly #nowMs: () => number;
   readonly #slots = new Map<number, Stamps | undefined>();
   readonly #tags = new LRUCache<number, Times>({
@@ -61,11 +63,13 @@ export class TagTimes {
   }
 
   expireAll(): void {
+    this.arrivals++;
     this.#floorMs = Math.max(this.#floorMs, this.#nowMs());
   }
 
   note({ slot, id, deadlineMs }: Revalidation): void {
     const nowMs = this.#nowMs();
+    this.arrivals++;
     if (id === undefined) this.#slots.set(slot, [nowMs]);
     else if (deadlineMs <= nowMs) {
       const expired = [nowMs];
@@ -83,7 +87,7 @@ export class TagTimes {
   }
 
   /**
-   * Next lets a render join a `'use cache'` call that is in progress, without asking a handler. So if a
+   * Within a request, Next shares a `'use cache'` call that is in progress, without asking a handler. So if a
    * revalidation has overtaken that call, whatever began before its end may hold its old data too.
    */
   noteLoadEnd(tags: readonly string[], beganMs: number): void {

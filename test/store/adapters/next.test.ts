@@ -1,11 +1,17 @@
 /** The parts of `quorate/next` that need no Next.js. test/package/next-handlers.ci.test.ts has the others. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { nextModules } from '../../../src/adapters/next/next-modules.ts';
+import {
+  type NextServer,
+  nextModules,
+  type RouteModule,
+} from '../../../src/adapters/next/next-modules.ts';
 import { NextRequests } from '../../../src/adapters/next/next-requests.ts';
+import { wrapServer } from '../../../src/adapters/next/next-server.ts';
 import { idOf, merged, parse, slotOf, wholeSlot } from '../../../src/adapters/next/revalidation.ts';
 import { exactTagsMax, TagTimes } from '../../../src/adapters/next/tag-times.ts';
 import type { KeyValue } from '../../../src/mvcc/request.ts';
@@ -27,7 +33,6 @@ test("withQuorate() sets every handler, and keeps the application's options", ()
   };
   expect(withQuorate(given, module)).toEqual({
     output: 'standalone',
-    cacheHandler: module,
     cacheHandlers: { own: '/own.js', default: module, remote: module },
     serverExternalPackages: ['pg', 'quorate'],
     outputFileTracingIncludes: {
@@ -50,12 +55,28 @@ test.each([
   await rejects(call, 'invalid-config', advice);
 });
 
+const registered = Symbol.for('@next/cache-handlers');
 const cache = { get() {}, set() {} };
 const intact = {
   'package.json': { version: '16.5.3' },
   'file-system-cache.js': { default: { prototype: cache } },
   'default.js': { createDefaultCacheHandler: () => cache },
   'tags-manifest.external.js': { tagsManifest: new Map() },
+  'work-async-storage.external.js': { workAsyncStorage: new AsyncLocalStorage() },
+  'incremental-cache/index.js': {
+    IncrementalCache: class {
+      cacheHandler = new (Reflect.get(globalThis, registered).FetchCache)();
+    },
+  },
+  'response-cache/index.js': {
+    default: class {
+      getBatcher = { pending: new Map() };
+      get() {}
+      revalidate() {}
+    },
+  },
+  'handlers.js': { getCacheHandlerEntries() {} },
+  'next-server.js': { default: { prototype: { findPageComponents() {}, close() {} } } },
 };
 
 test.each([
@@ -63,10 +84,57 @@ test.each([
   ['file-system-cache', { 'file-system-cache.js': undefined }],
   ['createDefaultCacheHandler', { 'default.js': { createDefaultCacheHandler: () => ({}) } }],
   ['tagsManifest', { 'tags-manifest.external.js': { tagsManifest: {} } }],
+  ['workAsyncStorage', { 'work-async-storage.external.js': {} }],
+  ['IncrementalCache', { 'incremental-cache/index.js': { IncrementalCache: class {} } }],
+  ['response-cache', { 'response-cache/index.js': { default: class {} } }],
+  ['getCacheHandlerEntries', { 'handlers.js': {} }],
+  ['next-server', { 'next-server.js': { default: class {} } }],
 ])('a Next.js with another %s is rejected at startup', async (name, changed) => {
-  const from = (files: Record<string, unknown>) => (path: string) => files[path.split('/').at(-1)!];
-  nextModules(from(intact));
-  await rejects(() => nextModules(from({ ...intact, ...changed })), 'invalid-config', name);
+  onTestFinished(() => void Reflect.deleteProperty(globalThis, registered));
+  function start(files: Record<string, unknown>): void {
+    const next = nextModules(
+      (path) => Object.entries(files).find(([end]) => path.endsWith(end))![1],
+    );
+    next.shareDefaultHandler();
+    next.server();
+  }
+  start(intact);
+  await rejects(() => start({ ...intact, ...changed }), 'invalid-config', name);
+});
+
+/** A route of a server that Quorate has wrapped. */
+async function wrappedRoute(own: Partial<RouteModule>) {
+  const times = new TagTimes(() => 0);
+  const server: NextServer = {
+    findPageComponents: async () => ({ components: { routeModule: own as RouteModule } }),
+    close: async () => {},
+  };
+  wrapServer(server, times, async () => {});
+  await server.findPageComponents({ isAppPath: true });
+  return { route: own as RouteModule, times };
+}
+
+test("a route handler's response waits for its revalidations", async () => {
+  const { promise: revalidated, resolve } = Promise.withResolvers<void>();
+  const { route } = await wrappedRoute({ handle: async () => 'response' });
+  const incrementalCache = { cacheHandler: { refresh: async () => {}, revalidated } };
+  const response = route.handle!({}, { renderOpts: { incrementalCache } });
+  expect(await Promise.race([response, delay(1, 'waits')])).toBe('waits');
+  resolve();
+  expect(await response).toBe('response');
+});
+
+test('a request catches up before it may join the read of a page', async () => {
+  const pending = new Map([['/page', 'old']]);
+  const get = async (key: string) => pending.get(key) ?? 'new';
+  const pages = { getBatcher: { pending }, get, revalidate: get };
+  const { route, times } = await wrappedRoute({ getResponseCache: () => pages });
+  const read = (refresh: () => Promise<void>) =>
+    route.getResponseCache({}).get('/page', undefined, {
+      incrementalCache: { cacheHandler: { refresh, revalidated: undefined } },
+    });
+  expect(await read(async () => {})).toBe('old');
+  expect(await read(() => delay(1).then(() => times.note(wholeSlot(1))))).toBe('new');
 });
 
 test('a tag that leaves the table still expires what is older, and only that', () => {
@@ -98,7 +166,7 @@ async function followedServer() {
   const { port } = server.address() as AddressInfo;
   const store = memoryStore();
   const requests = new NextRequests(new ForeignServer(new NodeClock(), port), store.core.logger);
-  requests.finishInDrainOf(store.core);
+  requests.finishInDrainOf(store);
   const reply = fetch(`http://127.0.0.1:${port}`);
   const [, response] = await once(server, 'request');
   return { server, store, requests, reply, response };
@@ -118,6 +186,17 @@ test("the store's drain stops Next's server, and waits for its requests and afte
   expect(store.core.phase.current).toBe('draining');
   after.resolve();
   await closed;
+});
+
+test("Next's exit waits for a shutdown of the store, if one has begun", async () => {
+  const { store, requests, reply, response } = await followedServer();
+  const clock = { after: (_: number, fire: () => void) => new NodeClock().after(0, fire) };
+  await requests.storeClosed(clock);
+  const closed = store.close({ drainMs: 60_000 });
+  const exit = requests.storeClosed(clock);
+  expect(await Promise.race([exit, delay(20, 'waits')])).toBe('waits');
+  response.end();
+  await Promise.all([reply, closed, exit]);
 });
 
 test("closing the store without a drain leaves Next's server alone", async () => {
