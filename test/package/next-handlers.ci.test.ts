@@ -2,7 +2,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { WorkStore } from '../../src/adapters/next/next-modules.ts';
 import { idOf, slotOf } from '../../src/adapters/next/revalidation.ts';
 import { QuorateError } from '../../src/base/errors.ts';
 import { revisionsPerRestore } from '../../src/member/backup/restore-bumps.ts';
@@ -19,6 +18,7 @@ import {
   nextReplica,
   nowMs,
   type ReplicaOptions,
+  requestOn,
   tagInSlotOf,
 } from './next-rig.ts';
 
@@ -167,26 +167,6 @@ test.each(['tag', '_N_T_/layout'])(
 );
 
 describe("a request's 'use cache' call", () => {
-  /** Does what Next does before it joins a call, and as the leader of one. */
-  function requestOn({ next, Handler }: ReturnType<typeof nextReplica>) {
-    const work: WorkStore = { pendingCacheInvocations: new Map() };
-    const storage = next.workAsyncStorage;
-    storage.run(work, () => {});
-    const completed = work.completedCacheInvocations!;
-    function lead(suffix = '') {
-      const {
-        promise: pendingCompletion,
-        resolve: end,
-        reject: fail,
-      } = Promise.withResolvers<void>();
-      const call = Promise.resolve({ entry: { pendingMetadata: {}, pendingCompletion } });
-      work.pendingCacheInvocations!.set('key', call);
-      const read = storage.run(work, () => Handler.get(`key${suffix}`, []));
-      return { call, read, end, fail };
-    }
-    return { completed, lead };
-  }
-
   test.each([
     ['end', ''],
     ['fail', '[["lang","en"]]'],

@@ -151,3 +151,23 @@ export const tagInSlotOf = (tag: string): string =>
   collisions.getOrInsertComputed(slotOf(idOf(tag)), (slot) => {
     for (let at = 0; ; at++) if (slotOf(idOf(`user-${at}`)) === slot) return `user-${at}`;
   });
+
+/** Does what Next does before it joins a call, and as the leader of one. */
+export function requestOn({ next, Handler }: ReturnType<typeof nextReplica>) {
+  const work: WorkStore = { pendingCacheInvocations: new Map() };
+  const storage = next.workAsyncStorage;
+  storage.run(work, () => {});
+  const completed = work.completedCacheInvocations!;
+  function lead(suffix = '') {
+    const {
+      promise: pendingCompletion,
+      resolve: end,
+      reject: fail,
+    } = Promise.withResolvers<void>();
+    const call = Promise.resolve({ entry: { pendingMetadata: {}, pendingCompletion } });
+    work.pendingCacheInvocations!.set('key', call);
+    const read = storage.run(work, () => Handler.get(`key${suffix}`, []));
+    return { call, read, end, fail };
+  }
+  return { completed, lead };
+}
