@@ -1,10 +1,11 @@
 /**
- * Several locks that are taken and released together. Every caller takes its names in sorted order, so no
+ * Several locks that are taken and released together. Every caller waits for its names in sorted order, so no
  * cycle of waiters can form. Each lock keeps its own fencing token: a token dates from joining its lock's
  * queue, so the highest of a set can exceed that of another lock's next holder.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import {
@@ -12,6 +13,7 @@ import {
   acquire,
   type Held,
   type HeldLock,
+  JointRequest,
   type SemaphoreOptions,
   withLock,
 } from './lock.ts';
@@ -46,16 +48,21 @@ export async function acquireAll(
   const sinceMs = core.clock.monotonicMs();
   for (;;) {
     const holds = new Map<string, HeldLock>();
+    const together = new JointRequest(core, keys);
     try {
       for (const key of keys) {
-        holds.set(key, await acquire(core, key, options, true, sinceMs));
+        holds.set(key, await acquire(core, key, options, true, sinceMs, together));
         // The session has changed. Taking only the lost locks again would break the order.
         if (isAnyLost(holds)) break;
       }
     } catch (error) {
+      const withdrawn = together.withdraw();
       await releaseAll(holds);
+      // After other errors, the cluster may not respond.
+      if (hasCode(error, 'lock-taken')) await withdrawn;
       throw error;
     }
+    void together.withdraw();
     if (holds.size === keys.length && !isAnyLost(holds)) return setOf(holds);
     await releaseAll(holds);
   }

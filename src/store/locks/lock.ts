@@ -4,7 +4,7 @@ import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { checkInteger, checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readOptions } from '../../base/known-options.ts';
-import { type ByteString, fromText, toText } from '../../primitives/byte-string.ts';
+import { fromText, toText } from '../../primitives/byte-string.ts';
 import { acquireLock, contenderKey, releaseLock } from '../../primitives/lock.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient } from '../backends/calls/failures.ts';
@@ -119,6 +119,7 @@ export function lockLost(key: string): QuorateError {
  * @param isDrained `close()` waits for the caller when it drains, except while the caller waits for
  * other holders
  * @param sinceMs when `waitMs` began to count, on the monotonic clock
+ * @param together the locks that the caller takes with this one
  * @throws QuorateError `lock-taken`, `timeout`, `aborted`, `closing`
  */
 export async function acquire(
@@ -127,6 +128,7 @@ export async function acquire(
   options: AcquireOptions,
   isDrained = false,
   sinceMs = core.clock.monotonicMs(),
+  together?: JointRequest,
 ): Promise<HeldLock> {
   const { client, clock } = core;
   const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
@@ -138,7 +140,6 @@ export async function acquire(
     { clock, closed: core.phase.signal('ending') },
     { signal, timeoutMs: waitMs + client.timeoutMs },
   );
-  const prefix = `${fromText(key)}/`;
   const interrupted = core.phase.signal('interrupted');
   const isFromHook = interrupted.aborted;
   try {
@@ -146,10 +147,11 @@ export async function acquire(
       if (deadline.over !== undefined) await deadline.fail();
       // Let the request finish even if the caller aborts, so that `abandon` can delete the key that
       // it wrote. Otherwise the key would block the lock.
-      const joining = join(core, prefix, permits);
+      const joining = together?.take(key, permits) ?? join(core, key, permits);
       let turn: Turn = 'gone';
       try {
         const place = await deadline.for(joining);
+        if (place?.granted !== true) void together?.withdraw();
         if (place !== undefined) {
           const leftMs = untilMs - clock.monotonicMs();
           const signals = [deadline.signal, place.session.lost];
@@ -164,10 +166,10 @@ export async function acquire(
             return new Hold(core, place, signal, isDrained ? handlerContext.current : {});
         }
       } catch (error) {
-        abandon(core, joining);
+        void abandon(core, joining);
         throw error;
       }
-      abandon(core, joining);
+      void abandon(core, joining);
       if (turn === 'taken')
         throw new QuorateError('lock-taken', `${key} was not free within waitMs (${waitMs} ms)`, {
           details: { key },
@@ -179,8 +181,45 @@ export async function acquire(
   }
 }
 
+/**
+ * Asks for several locks in one round trip. The later requests are withdrawn as soon as the caller must wait
+ * for an earlier lock, so that no cycle of waiters can form.
+ */
+export class JointRequest {
+  readonly #core: Core;
+  readonly #keys: readonly string[];
+  #untaken: Map<string, Promise<Place | undefined>> | undefined;
+  #withdrawn: Promise<unknown> | undefined;
+
+  constructor(core: Core, keys: readonly string[]) {
+    this.#core = core;
+    this.#keys = keys;
+  }
+
+  /** The first call sends all requests. Undefined if this one was taken before, or withdrawn. */
+  take(key: string, permits: number): Promise<Place | undefined> | undefined {
+    if (this.#untaken === undefined) {
+      this.#untaken = new Map(this.#keys.map((each) => [each, join(this.#core, each, permits)]));
+      // Whoever takes or withdraws a request handles its failure.
+      void Promise.allSettled(this.#untaken.values());
+    }
+    const joining = this.#untaken.get(key);
+    this.#untaken.delete(key);
+    return joining;
+  }
+
+  /** Resolves once the locks that nobody has taken are free again. */
+  withdraw(): Promise<unknown> {
+    const untaken = [...(this.#untaken?.values() ?? [])];
+    this.#untaken?.clear();
+    this.#withdrawn ??= Promise.all(untaken.map((joining) => abandon(this.#core, joining)));
+    return this.#withdrawn;
+  }
+}
+
 /** Resolves to undefined if the session was lost or could not be opened yet. */
-async function join(core: Core, prefix: ByteString, permits: number): Promise<Place | undefined> {
+async function join(core: Core, lockKey: string, permits: number): Promise<Place | undefined> {
+  const prefix = `${fromText(lockKey)}/`;
   let session: Session;
   try {
     session = core.sessions.live ?? (await core.sessions.current());
@@ -206,8 +245,8 @@ async function join(core: Core, prefix: ByteString, permits: number): Promise<Pl
   }
 }
 
-function abandon(core: Core, joining: Promise<Place | undefined>): void {
-  joining.then(
+function abandon(core: Core, joining: Promise<Place | undefined>): Promise<unknown> {
+  return joining.then(
     (place) => place && leave(core, place),
     (err: unknown) => core.logger.debug({ err }, 'a lock request failed'),
   );
