@@ -11,7 +11,6 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
-import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
 import { withOutcome } from '../backends/calls/failures.ts';
 import { type Key, keyText } from '../backends/key-layout.ts';
 import { covering } from '../runtime/batch-work.ts';
@@ -38,7 +37,7 @@ import {
 import { Pager } from './pager.ts';
 import type { Part } from './part.ts';
 import { type PutOptions, putOf, putOptionNames } from './put-options.ts';
-import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
+import { type KeyRange, keyRangeNames, needsRange, type Place, Ranges } from './ranges.ts';
 import { warnIfWatchingRecords } from './record-watch.ts';
 import { type Transaction, transact } from './transaction.ts';
 
@@ -402,14 +401,6 @@ export class Keyspace<Value, Given = Value> {
     const decodedValue = await decoded(this.#format, keyText(key), value, fields);
     return { key: name, value: decodedValue, revision: modRevision, createRevision };
   }
-}
-
-/**
- * Whether the key must be read with etcd's Range call. A plain `get` misses counters, rate limits,
- * queue items and recently acquired locks, which a native store keeps outside its keys.
- */
-function needsRange(key: ByteString): boolean {
-  return isRecordKey(key) || key.startsWith(lockPrefix);
 }
 
 function keyAfter(key: Uint8Array): Uint8Array {

@@ -7,7 +7,7 @@ import type { NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { quotable } from '../../base/quoting.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
-import { eventCopyPrefix } from '../../primitives/record-keys.ts';
+import { eventCopyPrefix, isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
 import { type Key, keyBytes, keyText, ownPrefix } from '../backends/key-layout.ts';
 import type { ByteRange } from './changes.ts';
 
@@ -133,4 +133,12 @@ export class Ranges {
       { key: after, rangeEnd: all.rangeEnd },
     ].filter(({ key, rangeEnd }) => rangeEnd === noEnd || compareBytes(key, rangeEnd) < 0);
   }
+}
+
+/**
+ * Whether the key must be read with etcd's Range call. A plain `get` misses counters, rate limits,
+ * queue items and recently acquired locks, which a native store keeps outside its keys.
+ */
+export function needsRange(key: ByteString): boolean {
+  return isRecordKey(key) || key.startsWith(lockPrefix);
 }

@@ -6,7 +6,7 @@ import { shortLived } from '../../base/short-lived.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
-import { write } from '../../primitives/keys.ts';
+import { getKey, write } from '../../primitives/keys.ts';
 import { counterPrefix, isRecordKey } from '../../primitives/record-keys.ts';
 import { Deadline, type Limits } from '../backends/calls/deadline.ts';
 import type { Key } from '../backends/key-layout.ts';
@@ -15,6 +15,7 @@ import type { Hold } from '../runtime/held-bytes.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
 import { decoded } from './formats.ts';
 import type { Part, Parted } from './part.ts';
+import { needsRange } from './ranges.ts';
 import type { Turn } from './retry-turns.ts';
 import { retryTurnsOf } from './retry-turns.ts';
 import { WriteBuffer, type Writes } from './write-buffer.ts';
@@ -27,15 +28,18 @@ export interface Transaction<Value, Given = Value> extends Writes<Given> {
   in<Other, OtherGiven>(keyspace: Parted<Other, OtherGiven>): Transaction<Other, OtherGiven>;
 }
 
+type Read = Pick<KeyValue, 'value' | 'modRevision'>;
+
 /** One run of a transaction's callback. */
 class Attempt {
   readonly writes: WriteBuffer;
-  readonly reads = new Map<ByteString, KeyValue | undefined>();
+  readonly reads = new Map<ByteString, Read | undefined>();
   readonly #core: Core;
   readonly #hold: Hold;
   readonly #limits: () => Limits;
   /** The first read fixes the revision of all others. */
   #first: Promise<{ readonly revision: number }> | undefined;
+  #readsInFlight = 0;
 
   constructor(core: Core, limits: () => Limits, hold: Hold) {
     this.writes = new WriteBuffer(core, 0, hold);
@@ -71,17 +75,42 @@ class Attempt {
     return read;
   }
 
-  async #read(key: ByteString): Promise<KeyValue | undefined> {
+  async #read(key: ByteString): Promise<Read | undefined> {
     if (this.reads.has(key)) return this.reads.get(key);
+    const isBatched =
+      this.#readsInFlight++ > 0 && this.#core.executor.cluster.isNative && !needsRange(key);
+    try {
+      const found = await (isBatched ? this.#readInBatch(key) : this.#readSnapshot(key));
+      this.reads.set(key, found);
+      return found;
+    } finally {
+      this.#readsInFlight--;
+    }
+  }
+
+  /** A batch reads the latest state, which is the snapshot's unless the key may have changed since. */
+  async #readInBatch(key: ByteString): Promise<Read | undefined> {
+    const [{ revision }, latest] = await Promise.all([
+      this.#first!,
+      this.#core.executor.run(getKey, key, this.#limits()),
+    ]);
+    const found =
+      latest.value === null ? undefined : { value: latest.blobs[0]!, modRevision: latest.value[0] };
+    // An absent key does not tell when it was deleted.
+    const sinceRevision = found?.modRevision ?? latest.revision;
+    return sinceRevision <= revision && revision <= latest.revision
+      ? found
+      : this.#readSnapshot(key);
+  }
+
+  async #readSnapshot(key: ByteString): Promise<Read | undefined> {
     const revision = this.#first === undefined ? 0 : (await this.#first).revision;
     const response = this.#core.client.range(
       rangeRequest(toBytes(key), { revision }),
       this.#limits(),
     );
     this.#first ??= response;
-    const [found] = (await response).kvs;
-    this.reads.set(key, found);
-    return found;
+    return (await response).kvs[0];
   }
 }
 
