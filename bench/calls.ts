@@ -2,7 +2,8 @@
  * The CPU time of every public call of `quorate/store` and of its adapters, summed over all processes,
  * beside the equivalent on default Redis. The main figure is for three replicas that keep 32 calls in
  * flight each, on 100,000 entries. Each other column changes one of these conditions. The worst gaps come
- * first: a row's gap is its ratio to Redis or to its cost on 100 entries, whichever is higher.
+ * first: a row's gap is its ratio to Redis or to its cost on 100 entries, whichever is higher. A call
+ * that takes over 100 ms of CPU time runs only alone, and shows that figure in each column.
  *
  * `npm run bench -- calls [--only REGEX] [--ms N] [--scale FRACTION] [--profile] [--synced-only] [--against DIR]`.
  * `--ms` is the length of each measurement. The default only finds gaps, so confirm one with `--only` and `--ms 2000`.
@@ -75,7 +76,7 @@ async function measureSuite(
   const systems = rows.some(([, [, redis]]) => hasPeer(redis)) ? [ours!, theirs!] : [ours!];
   for (const system of systems)
     await system.run(() => ({ do: 'open', suite, count, isConnected: false }));
-  for (const system of systems) await system.run(() => ({ do: 'fill' }));
+  await Promise.all(systems.map(({ run }) => run(() => ({ do: 'fill' }))));
   await settle(ours!, 1_000);
   const slow = new Set<string>();
   const entriesOf = (entries: number | 'all' = 1) => (entries === 'all' ? count : entries);

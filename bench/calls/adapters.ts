@@ -299,7 +299,6 @@ export const sessions = suite({
         (s, id) => s.callOther('destroy', id),
       ),
     ),
-    'SessionMethods.length': both((s: OnSessions) => s.call('length')),
     'SessionMethods.all': [...both((s: OnSessions) => s.call('all')), 'all'],
     'SessionMethods.clear, of another prefix': both((s: OnSessions) => s.callOther('clear')),
     'localSessions, a request that reads': both((s: OnSessions) => s.visit('/read')),

@@ -97,6 +97,7 @@ export const localCache = suite({
 const increment = `local row = cjson.decode(redis.call('hget', 'rows', ARGV[1]))
 row.count = row.count + 1
 redis.call('hset', 'rows', ARGV[1], cjson.encode(row))`;
+const scanned = 1_000;
 const first = { count: 0, note: 'x' };
 
 export const machines = suite({
@@ -105,6 +106,7 @@ export const machines = suite({
     const definition = machine({
       state: {
         rows: map<string, typeof first>(),
+        few: map<number, typeof first>(),
         ordered: orderedMap<string, number>(),
         log: list<string>(),
         seen: set<string>(),
@@ -118,6 +120,12 @@ export const machines = suite({
         },
         total({ rows }, keys: string[]) {
           return keys.reduce((sum, key) => sum + rows.get(key)!.count, 0);
+        },
+        scan({ few }) {
+          while (few.size < scanned) few.set(few.size, first);
+          let count = 0;
+          for (const row of few.values()) count += row.count;
+          return count;
         },
         rotate({ ordered, log, seen }, key: string) {
           ordered.set(key, log.push(key));
@@ -164,6 +172,11 @@ export const machines = suite({
       (q) => q.rows.commands.total(some()),
       async (r) => each(await r.hmget('rows', some()), JSON.parse),
       page,
+    ],
+    'StoreMachine.commands, scanning 1,000 objects': [
+      (q) => q.rows.commands.scan(),
+      undefined,
+      scanned,
     ],
     'StoreMachine.commands, on an ordered map, a list and a set': [
       (q) => q.rows.commands.rotate(fresh()),
