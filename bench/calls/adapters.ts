@@ -299,6 +299,7 @@ export const sessions = suite({
         (s, id) => s.callOther('destroy', id),
       ),
     ),
+    'SessionMethods.length': [...both((s: OnSessions) => s.call('length')), 'all'],
     'SessionMethods.all': [...both((s: OnSessions) => s.call('all')), 'all'],
     'SessionMethods.clear, of another prefix': both((s: OnSessions) => s.callOther('clear')),
     'localSessions, a request that reads': both((s: OnSessions) => s.visit('/read')),

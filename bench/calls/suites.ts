@@ -34,7 +34,7 @@ export const untimed: Readonly<Record<string, RegExp>> = {
   'It is part of another row.':
     /^(LockHandle\.release|OutputReader\.hasMore|StoreCommandContext\.id|State(List|Map|OrderedMap|Set)\.\w+)$/,
   'It is the same code as a call with a row.':
-    /^(Writes\.\w+|ItemRun\.(step|sleep|waitFor)|StorageDriver\.watch|SessionMethods\.length)$/,
+    /^(Writes\.\w+|ItemRun\.(step|sleep|waitFor)|StorageDriver\.watch)$/,
   'It ends an attempt as a sleep does, which has a row.': /^(ItemRun|StepRun)\.postpone$/,
   'An operator calls it, rarely.':
     /^(connectOperator|runHolding|Operat(or|ion)\.\w+|Store\.(finalize|backup))$/,

@@ -201,11 +201,7 @@ function storeOf(library: { readonly Store: object }, sessions: Sessions): objec
     touch: (id, session, answer) => answerSoonest(() => sessions.touch(id, session), answer),
     destroy: (id, answer) => settle(sessions.destroy(id).then(nothing), answer),
     all: (answer) => settle(allOf(sessions.map), answer),
-    length: (answer) =>
-      settle(
-        allOf(sessions.map).then((all) => Object.keys(all).length),
-        answer,
-      ),
+    length: (answer) => settle(countOf(sessions.map), answer),
     clear: (answer) => settle(sessions.clear(), answer),
   };
   // The library's base class provides all other methods.
@@ -227,6 +223,13 @@ async function allOf(sessions: TtlMap<SessionContent>): Promise<Record<string, S
   const all: Record<string, SessionContent> = {};
   for await (const [id, session] of sessions.entries()) all[id] = session;
   return all;
+}
+
+/** It must read each record, because one outlasts its session's expiry. It keeps none of them. */
+async function countOf(sessions: TtlMap<SessionContent>): Promise<number> {
+  let count = 0;
+  for await (const _ of sessions.entries()) count++;
+  return count;
 }
 
 function nothing(): void {}
