@@ -73,7 +73,7 @@ async function openQuorate(): Promise<Caches> {
     .queue('jobs', json<number>())
     .work((pushedAtMs) => nowMs() - pushedAtMs, { concurrency: 8 });
   const open = (name: string, readLeases: boolean) =>
-    store.sharedCache(name, text, { bytesMax: 2 ** 26, readLeases });
+    store.sharedCache(name, text, { bytesMax: 2 ** 26, readLeases, waitMs: 60_000 });
   const direct = (shared: SharedCache<string>): Cache => ({
     get: (key) => shared.get(key),
     set: (key, value) => shared.set(key, value, { ttlMs }),

@@ -71,11 +71,15 @@ export class NextApp {
   install(): void {
     const { project } = this;
     cpSync(example, project.folder, { recursive: true });
-    const database = join(project.folder, 'app', 'database.js');
-    renameSync(database, join(project.folder, 'app', 'real-database.js'));
-    writeFileSync(database, heldDatabase);
     project.run('cp', ['-al', join(installedNext(project), 'node_modules'), '.']);
     project.installPackage(...packages);
+  }
+
+  /** Call it before the build. */
+  useHeldDatabase(): void {
+    const database = join(this.project.folder, 'app', 'database.js');
+    renameSync(database, join(this.project.folder, 'app', 'real-database.js'));
+    writeFileSync(database, heldDatabase);
   }
 
   build(...flags: string[]): void {

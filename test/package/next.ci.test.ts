@@ -16,6 +16,7 @@ let price = 100;
 afterAll(() => app.close());
 beforeAll(async () => {
   app.install();
+  app.useHeldDatabase();
   app.build();
   plain = await app.plain();
   for (const hasLeases of [true, false, true]) replicas.push(await newReplica(hasLeases));
