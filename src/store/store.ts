@@ -723,7 +723,9 @@ export class Store extends Keyspace<string> {
     const [write, given] = typeof first === 'function' ? [first, second] : [undefined, first];
     const options = readOptions(given, callOptionNames);
     this.#flushes ??= new Flushes(this.#core.client);
-    return write ? this.#flushes.flushAfter(write, options) : this.#flushes.flush(options);
+    return write
+      ? this.#flushes.flushAfter(write, options)
+      : this.#flushes.flush(options, this.#core.work);
   }
 
   /** @internal For the adapters. */

@@ -15,14 +15,40 @@ export function abortFollowers(
   onHeard: () => void,
 ): AbortSignal[] {
   const signals = [controller.signal, ...derivedFrom(controller.signal)];
-  if (signals.some((signal) => getEventListeners(signal, 'abort').some(isNotOfFetch))) onHeard();
+  const listeners = signals.flatMap((signal) => getEventListeners(signal, 'abort'));
+  const isHeard = listeners.some(isNotOfFetch);
+  if (isHeard) onHeard();
   requestErrors.subscribe(onHeard);
-  controller.abort(reason);
+  if (isHeard || listeners.length === 0) controller.abort(reason);
+  else abortFetches(controller, reason, onHeard);
   requestErrors.unsubscribe(onHeard);
   return signals;
 }
 
-/** Node's `fetch()` leaves its listener behind when the request has ended. */
+/**
+ * A `fetch()` that is still connecting reports no request error. Its only trace is that it rewrites the stack of
+ * the reason as it rejects. That happens between these two microtasks, in which nothing else reacts.
+ */
+function abortFetches(controller: AbortController, reason: unknown, onHeard: () => void): void {
+  const error: { stack?: unknown } = Object(reason);
+  // Such a reason keeps no trace, and running again is the safe side.
+  if (!Object.getOwnPropertyDescriptor(error, 'stack')?.configurable) {
+    onHeard();
+    return controller.abort(reason);
+  }
+  let before: unknown;
+  queueMicrotask(() => {
+    before = error.stack;
+    error.stack = '';
+  });
+  controller.abort(reason);
+  queueMicrotask(() => {
+    if (error.stack !== '') onHeard();
+    error.stack = before;
+  });
+}
+
+/** Node's `fetch()` leaves its listener behind when nobody reads the response. */
 function isNotOfFetch(listener: unknown): boolean {
   if (fetchListener === undefined) {
     const { signal } = new AbortController();

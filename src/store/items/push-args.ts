@@ -8,7 +8,6 @@ import type { ItemOptions } from '../keys/item-options.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
-import { notePush } from '../runtime/interruptions.ts';
 import { activeTrace } from '../runtime/tracing.ts';
 import { itemIdsOf } from './item-ids.ts';
 import {
@@ -32,7 +31,6 @@ export function describePush(
   const { core, name, queue, retryDefaults } = context;
   const { version } = context.newerPolicy;
   const { clock } = core;
-  notePush();
   const leastMs = options.delayMs ?? 0;
   checkNumber('delayMs', leastMs, { max: durationMsMax });
   const runAtMs = ifGiven('runAt', options.runAt, (_, at) => timeOf(at, clock.wallMs()));

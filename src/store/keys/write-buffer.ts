@@ -12,7 +12,9 @@ import type { TopicMessage } from '../../primitives/topic.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
+import type { HandlerContext } from '../runtime/handler-context.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
+import { notePush } from '../runtime/interruptions.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
 import { DerivedIds, type Origin } from './derived-ids.ts';
 import { encodeValue, text } from './formats.ts';
@@ -101,6 +103,8 @@ export class WriteBuffer {
   onWrite: (() => void) | undefined;
   /** The work that is pushing, if it can run again after a recovery. */
   origin: (() => Origin | undefined) | undefined;
+  /** The handler that these are the `writes` of. */
+  owner: HandlerContext | undefined;
   #ids: DerivedIds | undefined;
   readonly #core: Core;
   readonly #spareOperations: number;
@@ -157,6 +161,7 @@ export class WriteBuffer {
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
+        notePush(prepared.push.queue, this.owner);
         return prepared.id;
       },
       publish: (topic, value) => {

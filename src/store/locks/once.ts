@@ -141,6 +141,7 @@ async function attempt(
     start: { client: core.client, revision: held.fencingToken },
     job: handlerContext.current.work?.job,
   });
+  buffer.owner = { work: call };
   held.giveTo(call);
   const value = await inLockScope(() => runWork(call, () => work(run)));
   if (wasCutShort(call, call.job)) {

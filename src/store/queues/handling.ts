@@ -46,6 +46,7 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     this.writer = new OutputWriter(host);
     this.work = jobWork(host, () => this.host.undecided);
     this.writes = new WriteBuffer(host.context.core, 2);
+    this.writes.owner = { work: this.work };
     this.writes.origin = shortLived(() =>
       originOf(this.host, `writes/${this.steps?.context.branch.path ?? ''}`),
     );

@@ -53,6 +53,7 @@ import {
 import { followOutput, outputSoFar } from '../output/output-reader.ts';
 import type { OutputOptions, OutputReader, OutputSoFar } from '../output/types.ts';
 import type { Core } from '../runtime/core.ts';
+import { notePush } from '../runtime/interruptions.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -136,6 +137,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const context = this.#context;
         const described = describePush(context, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
+        notePush(context.queue);
         return new PendingPush(context, described, options).start(body, this.#settings);
       }),
     );

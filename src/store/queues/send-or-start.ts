@@ -1,4 +1,5 @@
 /** Turns a call of `workflow.sendOrStart()` into one command, which has both the event and the push. */
+
 import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or-start.ts';
 import { idText, itemOptionNames, readId, type SendOptions } from '../items/options.ts';
@@ -6,6 +7,7 @@ import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeForCall, type Format } from '../keys/formats.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
+import { notePush } from '../runtime/interruptions.ts';
 import { fenceOf, writeOptionNames } from '../runtime/options.ts';
 import { describeEvent } from './describe-event.ts';
 import type { StoredSettings } from './stored-settings.ts';
@@ -39,6 +41,7 @@ export async function sendOrStartRun(
   const event = describeEvent(queue, given, options);
   // A run may send an event to itself, which is no push of its own id.
   const { push } = describePush(context, { ...options, id: idText(given[0]), ifExists: 'ignore' });
+  notePush(queue);
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
   const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.

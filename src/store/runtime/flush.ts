@@ -7,6 +7,7 @@ import type { Limits } from '../backends/calls/deadline.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { ownPrefix } from '../backends/key-layout.ts';
 import { handlerContext } from './handler-context.ts';
+import type { StoreWork } from './work.ts';
 
 /** Bounds how long later calls wait behind an attempt whose callers may have given up. */
 const attemptMsMax = 30_000;
@@ -48,11 +49,14 @@ export class Flushes {
   }
 
   /** Covers the calling handler from its start. Other callers' writes cannot be told apart. */
-  async flush(limits: Limits): Promise<void> {
+  async flush(limits: Limits, jobs: StoreWork): Promise<void> {
     const { work } = handlerContext.current;
-    const caller = [work?.job, work].find(
-      (each) => each?.isRunning && each.init.start.client === this.#client,
-    );
+    const own = [work?.job, work].filter((each) => each?.init.start.client === this.#client);
+    let caller = own.find((each) => each?.isRunning);
+    // A pool lends the context of a job that has ended to any other, and the oldest covers them all.
+    if (caller === undefined && own.length > 0)
+      for (const job of jobs.filter(({ isRunning }) => isRunning))
+        if (!caller || job.init.start.revision < caller.init.start.revision) caller = job;
     if (caller === undefined) {
       const text =
         'outside a job, step, scheduled run or once() of this store, flush() cannot know which writes to confirm: pass them as a callback, as in flush(() => store.put(key, value))';

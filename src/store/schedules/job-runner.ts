@@ -178,6 +178,7 @@ export class JobRunner {
     const { name, work, pushIds } = this.#job;
     const { time, attempt } = running;
     const buffer = new WriteBuffer(this.#core, ownOperations);
+    buffer.owner = { work: run };
     // Two manual runs can have the same time.
     if (!running.manual && this.#core.executor.cluster.isNative)
       buffer.origin = () => ({

@@ -258,6 +258,7 @@ export class StepCallbacks {
           output: { write: (value: unknown) => writer.write(value) },
         };
         const context = { work: host.work, call: { branch: call.branch, step: attempt } };
+        buffer.owner = context;
         const outcome = handlerContext.extend(context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(
           (value) => settle(resolve, value),

@@ -46,3 +46,19 @@ it("a workflow's step does not count as inside the other job's lock", async () =
   expect((await flow.get('a'))?.state).toBe('completed');
   expect(t.seen).toEqual(['lender finished']);
 });
+
+it('flush() works in the context of a job that has ended', async () => {
+  const t = rig();
+  const ended = Promise.withResolvers<void>();
+  let flushed: Promise<void> | undefined;
+  await t.queue.push(0);
+  void t.queue.work(() => {
+    flushed = ended.promise.then(() => t.store.flush());
+  });
+  await t.pass(100);
+  const borrows = t.store.queue('borrows');
+  void borrows.work(() => ended.resolve() ?? flushed!.then(() => t.seen.push('flushed')));
+  await borrows.push(0);
+  await t.pass(100);
+  expect(t.seen).toEqual(['flushed']);
+});

@@ -142,6 +142,8 @@ describe.each(bodies)('a handler that %s, and returns', (_, body, runsAgain) => 
 it.each([
   ['with its writes after the stop', 'completed'],
   ['directly after the stop', 'completed'],
+  ['with its writes, later', 'completed'],
+  ['to its own queue, later', 'completed'],
   ['as part of its work', 'waiting'],
 ])('a job that pushes %s is %s', async (how, state) => {
   const t = rig();
@@ -152,6 +154,8 @@ it.each([
       await t.sleep(300);
       if (how === 'as part of its work') await rest.push(1);
     }
+    if (how.endsWith('later')) await t.sleep(100);
+    if (how.startsWith('to its')) await t.queue.push(2);
     if (how.startsWith('with')) writes.push(rest, 1);
     if (how.startsWith('directly')) await rest.push(1);
   });
@@ -159,6 +163,30 @@ it.each([
   await stopSoon(t);
   expect((await t.remote.get('job'))?.state).toBe(state);
 });
+
+it.each(['a request', 'a job'])(
+  'a push of %s in a borrowed context is no follow-up',
+  async (who) => {
+    const t = rig();
+    const rest = t.store.queue('rest');
+    let next = (): unknown => rest.push(1);
+    void t.queue.work(
+      async (value, { signal, writes }) => {
+        if (value === 'other') next = () => writes.push(t.queue, 'rest');
+        await loop(t, signal);
+        await t.sleep(100);
+        if (value === 'lender') await next();
+        else await t.sleep(200);
+      },
+      { concurrency: 2 },
+    );
+    await t.queue.push('lender', { id: 'lender' });
+    if (who === 'a job') await t.queue.push('other', { id: 'other' });
+    await stopSoon(t);
+    expect((await t.remote.get('lender'))?.state).toBe('waiting');
+    if (who === 'a job') expect((await t.remote.get('other'))?.state).toBe('completed');
+  },
+);
 
 it('a step that finishes beside one that saw the stop is recorded', async () => {
   const t = rig();
@@ -246,3 +274,23 @@ it.each<[string, (response: ServerResponse) => unknown, boolean, string]>([
   await working;
   expect(await queue.get('job')).toMatchObject({ state });
 });
+
+it.each([undefined, 'deploy'])(
+  'a job whose fetch() is still connecting runs again (%s)',
+  async (reason) => {
+    await using store = memoryStore();
+    const [queue, stop] = [store.queue('q'), new AbortController()];
+    const dispatch = vi.fn(() => true);
+    const working = queue.work(
+      (_, { signal }) =>
+        fetch('http://127.0.0.1', { signal, dispatcher: Object({ dispatch }) }).catch(() => {}),
+      { signal: stop.signal },
+    );
+    await queue.push('job', { id: 'job' });
+    await vi.waitFor(() => expect(dispatch).toBeCalled(), 60_000);
+    stop.abort(reason);
+    await working;
+    expect(await queue.get('job')).toMatchObject({ state: 'waiting' });
+    expect(stop.signal.reason.stack).not.toBe('');
+  },
+);
