@@ -173,14 +173,15 @@ function record(
   }
   const plainSize =
     (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : sizeOfRef(ref));
-  checkRoom(layout, item, known ? undefined : 'steps', plainSize);
-  // Steps often return large objects by accident. Those must leave room for the later steps.
+  // Steps often return large objects by accident. Their second form must leave room for the later steps.
   const keepsExact =
     args.exact &&
     ref.kind === 'step' &&
-    hasRoom(layout, item, plainSize + args.exact.length + journalSizeMax / 2);
+    (result === undefined ||
+      hasRoom(layout, item, plainSize + args.exact.length + journalSizeMax / 2));
   const exact = keepsExact ? args.exact : undefined;
   const size = plainSize + (exact?.length ?? 0);
+  checkRoom(layout, item, known ? undefined : 'steps', size);
   view.requireSpace(true);
   applyChanges(view, args.changes, blobs, true);
   const journal = editJournal(layout, item, size);

@@ -29,11 +29,22 @@ export function plainText(result: unknown): string {
 }
 
 /**
- * Undefined if JSON keeps as much.
- * @throws if the form would be longer than `lengthMax`, as that of a cycle is
+ * Undefined if JSON keeps as much. If the form is too long, as that of a cycle is, the maps and sets in it
+ * become unreadable instead of empty.
+ * @throws if it is still longer than `lengthMax`
  */
-export function exactText(result: unknown, lengthMax: number): string | undefined {
+export function exactText(result: unknown, lengthMax: number, step: string): string | undefined {
   if (findLoss(result) === undefined) return undefined;
+  try {
+    return encode(result, lengthMax);
+  } catch {
+    const text = `a map or set in the result of step "${step}" is too large or has a cycle: return less`;
+    return encode(result, lengthMax, text);
+  }
+}
+
+/** @param standIn the message of the error that replaces each map and set */
+function encode(result: unknown, lengthMax: number, standIn?: string): string | undefined {
   let left = lengthMax;
   let isNeeded = false;
   // Each value takes at least a character, which bounds the work.
@@ -55,6 +66,8 @@ export function exactText(result: unknown, lengthMax: number): string | undefine
     if (typeof value === 'function') return undefined;
     if (typeof value !== 'object' || value === null) return value;
     if (Array.isArray(value)) return tagged('Array', value);
+    if (standIn !== undefined && (isMap(value) || isSet(value)))
+      return tagged('Unstorable', [standIn]);
     if (isMap(value)) return tagged('Map', value);
     if (isSet(value)) return tagged('Set', value);
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
@@ -75,15 +88,17 @@ export function exactText(result: unknown, lengthMax: number): string | undefine
   return isNeeded ? text : undefined;
 }
 
-/** Stands for a result that has no JSON, such as an HTTP client's response, which has a cycle. */
+/** Stands for a result that is too large or has no JSON, such as an HTTP client's response, which has a cycle. */
 export function unstorableText(message: string): string {
   return stringifyJson(['Unstorable', message]);
 }
 
 /** A handler that ignores the result goes on, and one that uses it fails. */
-function unreadable(message: string): object {
+function unreadable(message: string, onRead: (error: Error) => void): object {
   const fail = (): never => {
-    throw new QuorateError('step-limit', message);
+    const error = new QuorateError('step-limit', message);
+    onRead(error);
+    throw error;
   };
   // Resolving a promise looks for `then`.
   const get = (_: object, name: string | symbol) => (name === 'then' ? undefined : fail());
@@ -97,10 +112,16 @@ function bytesOf(value: object, type: string): Uint8Array | undefined {
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
 
-/** What a step, wait or child returns to the handler. */
-export function recordedResult({ result, exact }: Step): unknown {
+/**
+ * What a step, wait or child returns to the handler.
+ * @param onRead called with the error that a read of an unstorable value is about to throw
+ */
+export function recordedResult({ result, exact }: Step, onRead: (error: Error) => void): unknown {
   if (exact === undefined) return result === undefined ? undefined : JSON.parse(result);
-  return JSON.parse(exact, (_, value: unknown) => (Array.isArray(value) ? revive(value) : value));
+  return JSON.parse(exact, (_, value: unknown) => {
+    if (!Array.isArray(value)) return value;
+    return value[0] === 'Unstorable' ? unreadable(value[1], onRead) : revive(value);
+  });
 }
 
 function revive([tag, ...items]: unknown[]): unknown {
@@ -112,8 +133,6 @@ function revive([tag, ...items]: unknown[]): unknown {
       return new Map(items as [unknown, unknown][]);
     case 'Set':
       return new Set(items);
-    case 'Unstorable':
-      return unreadable(items[0] as string);
     case 'Number':
       return Number(items[0]);
     case 'BigInt':

@@ -311,25 +311,24 @@ export class StepCalls {
     return step;
   }
 
-  /** @throws QuorateError `step-limit`, which is permanent, because a retry would repeat the side effect */
+  /** @throws QuorateError `step-limit` below level 0.9. It is permanent, because a retry would repeat the effect. */
   #resultTexts(attempt: Attempt, value: unknown): ResultTexts {
-    const { name } = attempt.call.ref;
     const isExact = this.#link.host.context.core.executor.cluster.has('exact-results');
+    const subject = `the result of step "${attempt.call.ref.name}"`;
     let result: string;
     try {
       result = isExact ? plainText(value) : jsonText(value);
     } catch (cause) {
       const reason = shortened(String(Object(cause).message), 1_024);
-      const text = `the result of step "${name}" is not JSON: return only the fields that you need (${reason})`;
-      if (isExact) return { result: '{}', exact: unstorableText(text) };
+      const text = `${subject} is not JSON: return only the fields that you need (${reason})`;
+      if (isExact) return { result: undefined, exact: unstorableText(text) };
       throw new QuorateError('step-limit', text, { cause });
     }
     if (result.length <= stepResultSizeMax)
       return { result, exact: this.#exactText(attempt, value, result) };
-    throw new QuorateError(
-      'step-limit',
-      `the result of step "${name}" has ${result.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and return the key`,
-    );
+    const text = `${subject} has ${result.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and return the key`;
+    if (isExact) return { result: undefined, exact: unstorableText(text) };
+    throw new QuorateError('step-limit', text);
   }
 
   /** Never throws: the step's work is done, and its JSON can be recorded. */
@@ -337,8 +336,9 @@ export class StepCalls {
     const { cluster } = this.#link.host.context.core.executor;
     // A character can take three bytes, and the command needs some room too.
     const roomLength = (cluster.requestBytesMax - buffer.addedBytes) / 4 - json.length;
+    const lengthMax = Math.min(stepResultSizeMax, Math.floor(roomLength));
     try {
-      const exact = exactText(value, Math.min(stepResultSizeMax, Math.floor(roomLength)));
+      const exact = exactText(value, lengthMax, call.ref.name);
       const subject = "keeping the maps, sets, bytes and NaN in a step's result";
       return exact !== undefined && cluster.mayUse('exact-results', subject) ? exact : undefined;
     } catch (error) {

@@ -407,12 +407,19 @@ export class StepRunner {
     this.mayHaveCrashed &&= order <= this.#loadedOrder;
     this.link.host.keepClaim();
     if (call.outcome !== undefined) return this.settle(call, call.outcome());
-    if (failure === undefined) return this.settle(call, { value: recordedResult(step) });
+    if (failure === undefined)
+      return this.settle(call, { value: recordedResult(step, (error) => this.#misread(error)) });
     const error = reviveFailure(failure);
     this.#thrown.set(error, call);
     if (!isFatal(error, step) || !this.#haltFor(call, error)) return this.settle(call, { error });
     this.fatalOrders.push(order);
     this.#end(call);
+  }
+
+  /** The step's work is done, so a `catch` block must not compensate for it. */
+  #misread(error: Error): void {
+    const { context, work } = this.link.host;
+    if (context.workflow !== undefined && work.isRunning && !work.hasSettled) this.reject(error);
   }
 
   /** Fails the run once its running steps have ended, unless the handler no longer needs the call. */

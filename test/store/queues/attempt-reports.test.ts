@@ -13,16 +13,14 @@ it("a handler's result is kept up to exactly the size limit", async () => {
   await rejects(over.flow.result('a'), 'answer-not-kept');
 });
 
-it("a step's result is kept up to exactly the size limit, and a larger one is not retried", async () => {
+it("a step's result is kept up to exactly the size limit, and reading a larger one fails the run", async () => {
   const t = await running(async (run) => {
-    await run.step('fits', () => aboveLimit(0));
-    await run.step('over', () => aboveLimit(1));
+    const fits = await run.step('fits', () => aboveLimit(0));
+    const over = await run.step('over', () => aboveLimit(1));
+    return fits.length + over.length;
   });
   const message = expect.stringContaining(`"over" has ${stepResultSizeMax + 1} characters`);
-  expect(t.cluster.lines[0]).toMatchObject({
-    text: 'a step failed',
-    fields: { err: { code: 'step-limit', message } },
-  });
+  expect(await t.item()).toMatchObject({ state: 'failed', attempts: 1, error: message });
 });
 
 it('a failed progress report is logged, and the handler keeps its item', async () => {

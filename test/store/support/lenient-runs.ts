@@ -1,5 +1,6 @@
 /** Records the histories that release 0.8 allowed, which must still replay and finish. */
 import { onTestFinished, vi } from 'vitest';
+import { ClusterMode } from '../../../src/store/runtime/cluster-mode.ts';
 import { History } from '../../../src/store/workflows/history.ts';
 import { CallChecks } from '../../../src/store/workflows/mistakes.ts';
 
@@ -15,4 +16,16 @@ export function allowMismatches(): () => void {
   const spy = vi.spyOn(History.prototype, 'check').mockReturnValue();
   onTestFinished(() => spy.mockRestore());
   return () => spy.mockRestore();
+}
+
+/** As below level 0.9, where a result that cannot be stored fails its step. Lasts for the rest of the test. */
+export function withoutExactResults(): void {
+  const { has } = ClusterMode.prototype;
+  const spy = vi.spyOn(ClusterMode.prototype, 'has').mockImplementation(function (
+    this: ClusterMode,
+    name,
+  ) {
+    return name !== 'exact-results' && has.call(this, name);
+  });
+  onTestFinished(() => spy.mockRestore());
 }

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
-import { allowMisplacedCalls } from '../support/lenient-runs.ts';
+import { allowMisplacedCalls, withoutExactResults } from '../support/lenient-runs.ts';
 import { fail, oversized } from '../support/rig.ts';
 import { running, type workflowRig } from '../support/workflow-rig.ts';
 
@@ -112,7 +112,8 @@ describe('a workflow that fails', () => {
 
 describe('the item fails without running a catch block', () => {
   it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
-    ['characters of JSON', (run) => run.step('ship', oversized)],
+    ['characters of JSON', async (run) => (await run.step('ship', oversized)).length],
+    ['is not JSON', async (run) => String(await run.step('ship', () => Symbol()))],
     ['attempts', (run) => run.step('ship', () => {}, { attempts: -1 })],
     ['distinct names', (run) => Promise.all([1, 2].map((n) => run.step('ship', () => n)))],
   ])('for an error that mentions "%s", and releases its lock', async (text, attempt) => {
@@ -143,6 +144,7 @@ describe('the item fails without running a catch block', () => {
 });
 
 it('the loser of a race cannot fail the item with a result that cannot be stored', async () => {
+  withoutExactResults();
   const t = await compensating(async (run, { sleep }) => {
     await Promise.race([
       run.step('slow', () => sleep(200).then(oversized)),
@@ -154,6 +156,7 @@ it('the loser of a race cannot fail the item with a result that cannot be stored
 });
 
 it('a deadline does not win a race after the winner returned a result that cannot be stored', async () => {
+  withoutExactResults();
   const t = await compensating(async (run, { sleep }) => {
     void run.step('other', () => sleep(500));
     if (

@@ -60,12 +60,32 @@ it('converts all else as JSON does', async () => {
 const cyclic = new Set<unknown>();
 cyclic.add(cyclic);
 
-it.each<[string, unknown, number]>([
-  ['has a cycle', cyclic, 1],
-  ['is too large', new Set(Array(100_000).keys()), 1],
-  ['would fill the journal', new Set(['x'.repeat(250_000)]), 140],
-])('falls back to JSON if the exact form %s', async (_, value, steps) => {
-  expect((await record(value, steps)).seen).toStrictEqual([{}, {}]);
+it.each([
+  ['has a cycle', cyclic],
+  ['is too large', new Set(Array(100_000).keys())],
+])('a set that %s is unreadable instead of empty', async (_, set) => {
+  for (const result of (await record({ id: 7, set })).seen) {
+    expect(Object(result).id).toBe(7);
+    expect(() => Object(result).set.size).toThrow('a map or set in the result of step "s"');
+  }
+});
+
+it('falls back to JSON if the exact form would fill the journal', async () => {
+  expect((await record(new Set(['x'.repeat(250_000)]), 140)).seen).toStrictEqual([{}, {}]);
+});
+
+it('a result that is too large may be ignored, and stays unreadable in a large journal', async () => {
+  await using store = memoryStore();
+  const queue = store.queue('q');
+  void queue.work(async (_, run) => {
+    for (let step = 0; step < 70; step++) await run.step('s', () => 'x'.repeat(250_000));
+    const result = await run.step('large', () => 'x'.repeat(300_000));
+    return run.step('next', () => {
+      expect(() => result.length).toThrow('"large" has 300002 characters');
+      return 'done';
+    });
+  });
+  expect(await queue.result(await queue.push(0))).toBe('done');
 });
 
 it('returns plain JSON until the release level is active', async () => {
@@ -80,7 +100,7 @@ it('lets a run ignore a result that has no JSON, and fails it for reading one', 
   const response = { status: 200, request: {} };
   Object.assign(response.request, { response });
   const { seen, plain } = await record(response);
-  expect([seen.length, plain]).toEqual([2, {}]);
+  expect([seen.length, plain]).toEqual([2, undefined]);
   for (const result of seen)
     for (const read of [
       (it: typeof response) => it.status,
@@ -107,5 +127,5 @@ it('lets a run ignore a result that has no JSON, and fails it for reading one', 
 
 it.each([() => 1, Symbol(), { toJSON() {} }])('records a step that returns %o', async (value) => {
   const { seen, plain } = await record(value);
-  expect([seen.length, plain]).toEqual([2, {}]);
+  expect([seen.length, plain]).toEqual([2, undefined]);
 });

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { type ItemRun, json, memoryStore, type QueueOptions } from '../../../src/store.ts';
-import { allowMisplacedCalls } from '../support/lenient-runs.ts';
+import { allowMisplacedCalls, withoutExactResults } from '../support/lenient-runs.ts';
 import {
   failing,
   forever,
@@ -310,6 +310,7 @@ it("a step's writes are committed once when the request that records the step is
 });
 
 it('step(), sleep(), waitFor() and send() reject invalid arguments, and results or events over the size limits', async () => {
+  withoutExactResults();
   const largest = 'x'.repeat(256 * 1024 - 2);
   const t = await running(async (run, { queue }) => {
     await rejects(
@@ -388,6 +389,7 @@ it('another worker resumes an item after its recorded steps when the first crash
 });
 
 it('a worker records a running step before it suspends the item for a concurrent sleep, and fails the item when a step result is too large', async () => {
+  withoutExactResults();
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q', json<string>());
   const seen: unknown[] = [];
@@ -404,6 +406,7 @@ it('a worker records a running step before it suspends the item for a concurrent
 });
 
 it('an item fails without rerunning the step when a step returns too much', async () => {
+  withoutExactResults();
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q');
   let charges = 0;
