@@ -1,5 +1,6 @@
 /** Recognizes a logout that saves the session instead of deleting it, as Passport's and Fastify's do. */
 import { generationOf } from './generation.ts';
+import { changedFields } from './merge.ts';
 
 /** Leaves space for a message such as "You are logged out". */
 const growthMax = 1_024;
@@ -17,6 +18,9 @@ export function mayBeLogout(storedText: string, text: string): boolean {
 
 /** What a request that read `loaded` saves in place of an overlapping save, which may have been a logout. */
 export function overwriting(loaded: object | undefined, stored: object, own: object) {
+  // Fastify, and `resave`, save every request. The logout may have been followed by another login.
+  if (loaded && changedFields(loaded, own).length === 0)
+    return { session: { ...stored, cookie: Object(own).cookie }, fields: undefined };
   const data = { ...loaded, cookie: undefined };
   // With no fields, a save never gives way to a later one.
   const fields = removesValue(data, own) ? [] : undefined;
@@ -25,7 +29,7 @@ export function overwriting(loaded: object | undefined, stored: object, own: obj
 
 /** Returns `own` without the values that another request has cleared since both read `loaded`. */
 function keepingCleared(loaded: unknown, stored: unknown, own: unknown): unknown {
-  if (loaded && !stored) return stored;
+  if (!isBlank(loaded) && isBlank(stored)) return stored;
   if (!hasFields(loaded) || !hasFields(stored) || !hasFields(own)) return own;
   return Object.fromEntries(
     Object.entries(own).map(([name, value]) => [
@@ -34,6 +38,8 @@ function keepingCleared(loaded: unknown, stored: unknown, own: unknown): unknown
     ]),
   );
 }
+
+const isBlank = (value: unknown): boolean => !value || (Array.isArray(value) && value.length === 0);
 
 function hasFields(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);

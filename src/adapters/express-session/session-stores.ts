@@ -14,6 +14,7 @@ import {
   wrapExpress,
   wrapFastify,
 } from './frameworks.ts';
+import { linkCopies } from './load-links.ts';
 import { LocalSessions } from './local-sessions.ts';
 import { type SessionContent, type Sessions, StoredSessions } from './stored-sessions.ts';
 
@@ -213,6 +214,11 @@ function storeOf(library: { readonly Store: object }, sessions: Sessions): objec
       sessions.adopt(loaded, session);
       return session;
     };
+  else if (sessions instanceof StoredSessions) {
+    const { get } = methods;
+    methods.get = (id, answer = nothing) =>
+      get(id, (error, found) => linkCopies(found, () => answer(error, found)));
+  }
   // The one of `@fastify/session` would look for the session in this process's memory.
   base.compareAndSet = (id, generation, session, answer) =>
     settle(sessions.set(id, session, generation), answer);

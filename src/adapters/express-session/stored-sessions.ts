@@ -4,6 +4,7 @@ import { durationMsMax } from '../../base/check-number.ts';
 import { jsonText } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
+import { takeLoaded } from './load-links.ts';
 import { overwriting } from './logouts.ts';
 import { replaceSession } from './replace.ts';
 import { type Seen, SessionMap } from './session-map.ts';
@@ -82,30 +83,28 @@ export class StoredSessions implements Sessions {
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
+    const loaded = takeLoaded(session);
+    if (loaded !== undefined && !this.#bases.has(session)) this.adopt(loaded, session);
     const ttlMs = lifetimeMs(session, this.#ttlMs, this.#seen.get(session));
     this.#seen.delete(session);
-    if (generation !== undefined) {
-      await replaceSession(this.map, { id, generation, draftFor: () => ({ session, ttlMs }) });
-      return;
+    const known = this.#bases.get(session);
+    const base = known?.key === id ? known : undefined;
+    if (generation === undefined) {
+      const written = await this.map.write(id, session, ttlMs, { replaces: base?.revision });
+      if (written !== undefined) return this.#remember(session, written);
+      if (base === undefined || ttlMs <= 0) return;
     }
-    const base = this.#bases.get(session);
-    const replaces = base?.key === id ? base.revision : undefined;
-    const written = await this.map.write(id, session, ttlMs, { replaces });
-    if (written !== undefined) this.#remember(session, written);
-    else if (replaces !== undefined && ttlMs > 0) await this.#saveOver(base!, session, ttlMs);
-  }
-
-  /** Replaces an overlapping save, which may have been a logout that only cleared a field. */
-  async #saveOver(base: Seen, session: SessionContent, ttlMs: number): Promise<void> {
-    const loaded = JSON.parse(base.text).value;
+    // An overlapping save may have been a logout that only cleared a field.
+    const before = base && JSON.parse(base.text).value;
     const own: SessionContent = JSON.parse(jsonText(session));
-    await replaceSession(this.map, {
-      id: base.key,
-      generation: undefined,
-      draftFor: ({ value }) => ({ ...overwriting(loaded, value, own), ttlMs }),
+    const written = await replaceSession(this.map, {
+      id,
+      generation,
+      draftFor: ({ value }) => ({ ...overwriting(before, value, own), ttlMs }),
     });
     // The old revision stays, because the object may still hold values that the record has lost.
-    this.#bases.set(session, { ...base, text: jsonText({ value: own }) });
+    const next = base ?? written;
+    if (next !== undefined) this.#bases.set(session, { ...next, text: jsonText({ value: own }) });
   }
 
   touch(id: string, session: SessionContent): Promise<void> {

@@ -56,9 +56,10 @@ it.each<[string, object]>([
   ['deletes the user', { user: undefined }],
   ['sets the user to null', { user: null }],
   ['clears an inner field', { passport: {} }],
+  ['empties a list', { roles: [] }],
 ])('a logout that only %s stays in effect', async (_, cleared) => {
   const t = await loggedIn();
-  await t.set('id', Object.assign(t.first, { passport: { user: 1 } }));
+  await t.set('id', Object.assign(t.first, { passport: { user: 1 }, roles: ['admin'] }));
   const [slow, quick] = [await t.load(), await t.load()];
   await t.set('id', Object.assign(quick, cleared));
   const loggedOut = await t.get('id');
@@ -84,4 +85,35 @@ it('after a save that overlapped another, the next one starts from what the requ
   await t.set('id', Object.assign(await t.load(), { token: null }));
   await t.set('id', Object.assign(slow, { user: 'bob' }));
   expect(await t.get('id')).toMatchObject({ user: 'bob', token: null });
+});
+
+it('a save that changes nothing does not bring back the previous user', async () => {
+  const t = await loggedIn();
+  const slow = await t.load();
+  for (const user of [null, 'bob']) await t.set('id', Object.assign(await t.load(), { user }));
+  await t.set('id', slow);
+  expect(await t.get('id')).toMatchObject({ user: 'bob' });
+});
+
+it.each([
+  ['destroys the session', undefined],
+  ['clears a field', undefined],
+  ['clears a field', 'id'],
+])("a logout that %s outlasts Fastify's copy of it (generation %s)", async (how, generation) => {
+  const t = await loggedIn();
+  const sessions = Object(sessionStore({ Store: class {} }, t.store));
+  const slow = await new Promise<object>((resolve) =>
+    sessions.get('id', (_: unknown, found: object) => resolve({ ...found })),
+  );
+  expect(JSON.parse(JSON.stringify(slow))).toEqual(await t.get('id'));
+  if (how === 'destroys the session') await t.logOut();
+  else await t.set('id', Object.assign(await t.load(), { user: null }));
+  for (const page of [1, 2]) {
+    Object.assign(slow, { page });
+    if (generation === undefined) await promisify(sessions.set)('id', slow);
+    else await promisify(sessions.compareAndSet)('id', generation, slow);
+    expect(await t.get('id')).toEqual(
+      how === 'clears a field' ? expect.objectContaining({ user: null, page }) : null,
+    );
+  }
 });
