@@ -120,6 +120,8 @@ export class OpenSession {
     const { id, ttlMs, cookiePart } = this;
     const isForced = this.contents !== undefined && this.contents !== contents;
     return this.#write(contents, async (seen) => {
+      // The save before it may have found another request's settings only now.
+      if (this.hasOthersCookie && !isForced) return undefined;
       await this.#host.map.touch(id, ttlMs, withCookieOf(cookiePart), { seen, isForced });
       return undefined;
     });

@@ -245,6 +245,21 @@ it.each(['exact', 'local'] as const)(
   },
 );
 
+it("a stale stream that ends during its save keeps another request's cookie settings", async () => {
+  const site = await sessionSite('local');
+  await site.send(1, (data) => (data.a = 1));
+  site.lag(true);
+  await site.send(1, endings.forget!, { isForwarded: true });
+  await site.send(0, (data, _, response) => {
+    data.b = 2;
+    response.write('null');
+    return response.end();
+  });
+  site.lag(false);
+  await site.pass(200_000);
+  expect(await site.data()).toEqual({ a: 1, b: 2 });
+});
+
 it('limits differ only as the manual lists', { timeout: 600_000 }, async () => {
   const differences = new Set<string>();
   const t = rig();
