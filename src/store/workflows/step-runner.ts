@@ -19,7 +19,7 @@ import { type CallContext, currentCall } from './call-context.ts';
 import { drive } from './call-driver.ts';
 import type { Rest } from './call-moves.ts';
 import { recordedResult } from './exact-result.ts';
-import { isFatal } from './fatal-errors.ts';
+import { failsRun, isFatal } from './fatal-errors.ts';
 import { History } from './history.ts';
 import { MapLists } from './map-lists.ts';
 import { CallChecks } from './mistakes.ts';
@@ -408,18 +408,12 @@ export class StepRunner {
     this.link.host.keepClaim();
     if (call.outcome !== undefined) return this.settle(call, call.outcome());
     if (failure === undefined)
-      return this.settle(call, { value: recordedResult(step, (error) => this.#misread(error)) });
+      return this.settle(call, { value: recordedResult(step, failsRun(this)) });
     const error = reviveFailure(failure);
     this.#thrown.set(error, call);
     if (!isFatal(error, step) || !this.#haltFor(call, error)) return this.settle(call, { error });
     this.fatalOrders.push(order);
     this.#end(call);
-  }
-
-  /** The step's work is done, so a `catch` block must not compensate for it. */
-  #misread(error: Error): void {
-    const { context, work } = this.link.host;
-    if (context.workflow !== undefined && work.isRunning && !work.hasSettled) this.reject(error);
   }
 
   /** Fails the run once its running steps have ended, unless the handler no longer needs the call. */
