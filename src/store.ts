@@ -3,7 +3,6 @@
  * backends: an embedded member, any etcd v3 cluster, and memory for tests.
  */
 
-import { acrossCopies } from './base/across-copies.ts';
 import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
 import { has } from './base/prototypes.ts';
 import { version } from './base/version.ts';
@@ -51,6 +50,7 @@ import { idHash } from './store/keys/derived-ids.ts';
 import type { Held } from './store/locks/lock.ts';
 import { processHeap } from './store/machines/memory-warning.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
+import { acrossCopies } from './store/runtime/across-copies.ts';
 import { handlerContext } from './store/runtime/handler-context.ts';
 import { signalFollowers } from './store/runtime/lazy-signal.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';

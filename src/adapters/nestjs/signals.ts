@@ -5,7 +5,7 @@
  * If the process has no other listener, the signal would have ended it: the stores close, and then it does.
  * Otherwise the application decides when to exit, and the module only makes sure that the stores close.
  */
-import { acrossCopies } from '../../base/across-copies.ts';
+
 import { CancelController } from '../../base/cancel-signal.ts';
 import { NodeClock } from '../../platform/node-clock.ts';
 import {
@@ -17,6 +17,7 @@ import {
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after, sleep } from '../../ports/sleep.ts';
 import { deadlinesOf, exitAfterMs, type StatedDeadlines } from '../../service/deadlines.ts';
+import { acrossCopies } from '../../store/runtime/across-copies.ts';
 import type { Store } from '../../store/store.ts';
 
 /** The application that uses a store. */

@@ -2,7 +2,7 @@
  * Finds the `lock()` calls that enclose a durable step. A suspended queue handler never returns, so
  * it cannot release those locks itself.
  */
-import { acrossCopies } from '../../base/across-copies.ts';
+import { acrossCopies } from './across-copies.ts';
 import { handlerContext, type LockScope } from './handler-context.ts';
 import type { Work } from './work.ts';
 
