@@ -4,13 +4,13 @@
  */
 
 import { crc32c } from './base/crc32c.ts';
+import { QuorateError } from './base/errors.ts';
 import type { Machine } from './engine/group/machine.ts';
-import { type AnyDefinition, MachineDefinition } from './machine/definition.ts';
+import { type AnyDefinition, MachineDefinition, storeDefinitions } from './machine/definition.ts';
 import type { Group } from './member/groups/group.ts';
 import type { TypedGroup } from './member/groups/typed-group.ts';
 import { readConsolePage } from './platform/http/console-page.ts';
 import { useProcessWarnings } from './platform/logging/process-warnings.ts';
-import { ownCommand } from './platform/process/own-command.ts';
 import {
   coreCount,
   keepText,
@@ -19,6 +19,7 @@ import {
   tellParent,
   writeText,
 } from './platform/process/simulation-host.ts';
+import { replay, seeded } from './platform/process/simulation-seed.ts';
 import type { FailureReport } from './sim/run/trial.ts';
 import {
   ownQueries,
@@ -43,17 +44,17 @@ export {
   type Verdict,
 } from './sim/checkers/linearizability.ts';
 export type { DiskFaults } from './sim/disk-faults.ts';
+export { SimulationFailure } from './sim/failure.ts';
 export type { LinkFaults, SimNetwork } from './sim/network.ts';
 export type { FaultKind } from './sim/run/plan.ts';
 export type { FailureReport } from './sim/run/trial.ts';
 export type { NodeOptions, SimNode } from './sim/sim-node.ts';
-export {
-  type OwnQueries,
-  type SimulateOptions,
-  SimulationFailure,
-  type SimulationSummary,
-  type TypedSimulateOptions,
-  type WorkloadContext,
+export type {
+  OwnQueries,
+  SimulateOptions,
+  SimulationSummary,
+  TypedSimulateOptions,
+  WorkloadContext,
 } from './sim/simulate.ts';
 export { trapNondeterminism } from './sim/trap.ts';
 export { World, type WorldOptions } from './sim/world.ts';
@@ -109,6 +110,11 @@ export async function simulate(
   options: SimulateOptions<Group> | TypedSimulateOptions<AnyDefinition>,
 ): Promise<SimulationSummary> {
   useProcessWarnings();
+  if (storeDefinitions.has(machine)) {
+    const text =
+      "simulate() runs Raft groups, and this machine is from quorate/store: test it with simulateStore() from 'quorate/testing'";
+    throw new QuorateError('invalid-config', text);
+  }
   options = readSimulationOptions(options);
   if (!(machine instanceof MachineDefinition)) {
     return simulateKind(rawMachine(machine), seeded(options as SimulateOptions<Group>), telling);
@@ -117,12 +123,6 @@ export async function simulate(
   const typed: SimulateOptions<TypedGroup<AnyDefinition>> =
     check === undefined ? rest : { ...rest, check: (group) => check(ownQueries(group), group) };
   return simulateKind(typedMachine(machine), seeded(typed), telling);
-}
-
-/** Restricts the run to `QUORATE_SEED`, if it is set. */
-function seeded<Options extends object>(options: Options): Options {
-  const asked = process.env.QUORATE_SEED;
-  return asked === undefined ? options : { ...options, seed: Number(asked), seeds: 1 };
 }
 
 const telling = { replay, readPlayer: simulationHost.readPlayer, keepPage };
@@ -140,9 +140,4 @@ async function keepPage({ seed, text, html }: FailureReport): Promise<string> {
     (path) => `HTML replay of this run: ${path}`,
     (error: unknown) => `Could not save the HTML replay of this run: ${String(error)}`,
   );
-}
-
-/** The command that reproduces a seed. */
-function replay(seed: number): string {
-  return `QUORATE_SEED=${seed} ${ownCommand()}`;
 }

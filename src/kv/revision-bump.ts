@@ -14,11 +14,10 @@ import { readFeatures } from '../engine/group/feature-names.ts';
 import { GroupState } from '../engine/group/state.ts';
 import type { BackupChunk } from '../member/backup/backup-iterator.ts';
 import type { RevisionBump } from '../member/backup/raised-store.ts';
-import { raised } from '../member/backup/restore-bumps.ts';
-import { Metadata } from '../mvcc/metadata.ts';
 import { settled } from '../ports/settled.ts';
 import { StateRestore, streamState } from '../storage/state-stream.ts';
 import { KvMachine } from './machine.ts';
+import { raiseRevision } from './raise-revision.ts';
 
 /** Yields the group's state after the bump, as the parts of a snapshot. */
 export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<BackupChunk> {
@@ -28,11 +27,7 @@ export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<BackupCh
     throw !isKnownStore(group) && hasCode(error, 'snapshot-damaged') ? noStore(group) : error;
   });
   if (group.source === 'directory') await replayLog(bump, state);
-  const metadata = new Metadata(scratch);
-  metadata.revision = raised(metadata.revision, bump.raise);
-  metadata.compactRevision = metadata.revision;
-  metadata.save();
-  scratch.commit();
+  raiseRevision(scratch, bump.raise);
   for (const bytes of { [Symbol.iterator]: () => state.encode() }) yield { kind: 'engine', bytes };
   for (const bytes of { [Symbol.iterator]: () => streamState(scratch) })
     yield { kind: 'chunk', bytes };

@@ -218,3 +218,6 @@ export function machine<
 ): MachineDefinition<Shape, Commands, Queries, Schemas, Context> {
   return new MachineDefinition(init);
 }
+
+/** The definitions from the `machine()` of `quorate/store`. @internal */
+export const storeDefinitions = new WeakSet<object>();

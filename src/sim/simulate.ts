@@ -11,6 +11,7 @@ import type { AnyDefinition } from '../machine/definition.ts';
 import type { Group } from '../member/groups/group.ts';
 import type { TypedGroup } from '../member/groups/typed-group.ts';
 import type { Random } from '../ports/random.ts';
+import { SimulationFailure } from './failure.ts';
 import type { MachineDescriber } from './report/last-commands.ts';
 import { typedCommand, typedState } from './report/typed-descriptions.ts';
 import { type FaultKind, faultKinds, planOf } from './run/plan.ts';
@@ -125,21 +126,6 @@ export interface SimulationSummary {
   readonly refusals: Readonly<Record<string, number>>;
   /** Faults injected, by kind. */
   readonly faults: Readonly<Record<string, number>>;
-}
-
-/**
- * Thrown when a run fails. The message has the seed, the last commands, the shortest failing
- * schedule and the timeline.
- */
-export class SimulationFailure extends Error {
-  override readonly name = 'SimulationFailure';
-  declare readonly report: FailureReport;
-
-  constructor(report: FailureReport) {
-    super(report.text);
-    // Not enumerable, so that printing the error does not dump the HTML page.
-    Object.defineProperty(this, 'report', { value: report });
-  }
 }
 
 /** Adapts one kind of state machine, typed or custom, to the simulator. */

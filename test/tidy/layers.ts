@@ -54,12 +54,13 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   recording: ['base'],
   sim,
   lab: [...sim, 'sim'],
+  testing: [...kv, 'store', 'sim', 'platform'],
   cli,
   // The program that a store's worker thread runs.
   worker: [...cores, 'console', 'store', 'platform'],
   // `platform` implements the I/O interfaces in `ports`, and does not depend on their users.
   platform: [...cores, 'http2'],
-  // Only its own entry point may import `sim`; the `direction` rule enforces that.
+  // Only its own entry point may import `sim` or `testing`; the `direction` rule enforces that.
   'entry-points': [
     ...services,
     'console',

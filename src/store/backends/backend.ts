@@ -194,6 +194,8 @@ export abstract class Backend {
   readonly pollMs: number = 4_000;
   /** Whether time passes only when a test advances it. */
   readonly hasManualClock: boolean = false;
+  /** After this many probes without a use, a local copy probes as rarely as it can. */
+  readonly idleProbesMax: number = Number.POSITIVE_INFINITY;
 
   constructor({ clock, random, logger }: BackendPorts) {
     this.clock = clock;

@@ -62,6 +62,13 @@ export class ManualClock implements Clock {
     return Math.max(0, this.#untilMs - this.#nowMs);
   }
 
+  /** The time until the next timer is due; Infinity if there is none. */
+  get idleMs(): number {
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const timer of this.#timers) dueMs = Math.min(dueMs, timer.dueMs);
+    return dueMs - this.#nowMs;
+  }
+
   wallMs(): number {
     return this.#startedMs + this.#nowMs;
   }

@@ -7,6 +7,7 @@ import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import { isForChannels, isLongPoll } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
@@ -26,12 +27,13 @@ import type { MemoryCluster } from './memory-cluster.ts';
 
 export class MemoryBackend extends Backend {
   override readonly pollMs = 86_400_000;
-  override readonly hasManualClock = true;
+  override readonly hasManualClock: boolean = true;
+  override readonly idleProbesMax: number = 100;
   readonly #createSha256: (() => Promise<Sha256>) | undefined;
   readonly #memory: MemoryCluster;
   readonly #watches = new Set<(error: QuorateError) => void>();
   /** These calls never wait, so the limits may be omitted. */
-  readonly call: BackendCall & BackendCall<void> = dispatch<unknown>({
+  call: BackendCall & BackendCall<void> = dispatch<unknown>({
     transact: async (request) => {
       const memory = this.#reach();
       if (!onlyReads(request)) return memory.apply(request) as TxnResponse;
@@ -54,8 +56,13 @@ export class MemoryBackend extends Backend {
   #closed = false;
   #connected = true;
 
-  constructor(memory: MemoryCluster, seed: number, createSha256?: () => Promise<Sha256>) {
-    super({ clock: memory.clock, logger: memory.logger, random: new SeededRandom(seed) });
+  constructor(
+    memory: MemoryCluster,
+    seed: number,
+    createSha256?: () => Promise<Sha256>,
+    clock: Clock = memory.clock,
+  ) {
+    super({ clock, logger: memory.logger, random: new SeededRandom(seed) });
     this.#createSha256 = createSha256;
     this.#memory = memory;
   }
@@ -120,6 +127,10 @@ export class MemoryBackend extends Backend {
       watch.close();
     };
     return { resume: () => watch.resume(), progress: watch.progress, close };
+  }
+
+  get connected(): boolean {
+    return this.#connected;
   }
 
   /** Simulates a network partition: while false, requests and watches fail with `unreachable`. */

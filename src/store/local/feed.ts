@@ -182,7 +182,7 @@ export class Feed {
   #rest(signal: CancelSignal): Promise<void> {
     const { clock, backend } = this.#client;
     // A test that skips days would otherwise spend minutes on probes.
-    const isSkipping = backend.hasManualClock && ++this.#probesSinceUse > 100;
+    const isSkipping = ++this.#probesSinceUse > backend.idleProbesMax;
     this.#used = isSkipping ? new CancelController() : undefined;
     const { staleMs } = this.#init;
     const restMs = isSkipping ? staleMs / 2 : Math.min(staleMs / 10, probeEveryMs.max);

@@ -1,7 +1,7 @@
 /** `machine()` with the types of `store.machine()`, and the check of what a store cannot run. */
 import { wrongValue } from '../../base/known-options.ts';
 import { invalid } from '../../machine/check-init.ts';
-import { MachineDefinition, type MachineInit } from '../../machine/definition.ts';
+import { MachineDefinition, type MachineInit, storeDefinitions } from '../../machine/definition.ts';
 import type {
   CommandTable,
   DefinitionFacts,
@@ -40,7 +40,9 @@ export function machine<
     'state' | 'inputs' | 'commands' | 'queries' | 'strict' | 'retired'
   >,
 ): MachineDefinition<Shape, Commands, Queries, Schemas> {
-  return new MachineDefinition(init);
+  const definition = new MachineDefinition<Shape, Commands, Queries, Schemas>(init);
+  storeDefinitions.add(definition);
+  return definition;
 }
 
 /** What a store needs of a definition. */

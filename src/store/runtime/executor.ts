@@ -29,6 +29,8 @@ export interface ExecutorInit {
 
 export class Executor {
   readonly cluster: ClusterMode;
+  /** Called on the caller's stack, from which `simulateStore()` takes the source line. */
+  onCall: ((rule: AnyRule) => void) | undefined;
   readonly #client: RetryingClient;
   readonly #pending: PendingCalls;
   readonly #commands: Batcher;
@@ -99,11 +101,12 @@ export class Executor {
     receiver: Receiver<Value>,
   ): void {
     const call = new StoreCall(rule as AnyRule, args, blobs, receiver);
-    if (this.#pending.track(call, limits)) this.#route(call);
+    if (this.track(call, limits)) this.#route(call);
   }
 
   /** Enforces the limits of a call that its owner carries out. Returns false if it was rejected. */
   track(call: StoreCall, limits: Limits): boolean {
+    this.onCall?.(call.rule);
     return this.#pending.track(call, limits);
   }
 

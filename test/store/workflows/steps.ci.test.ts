@@ -376,7 +376,8 @@ it('another worker resumes an item after its recorded steps when the first crash
   const queue = store.queue('q');
   const id = await queue.push(1);
   await queue.send(id, 'early', 'a');
-  await doomed.queue('q').work(order);
+  void doomed.queue('q').work(order);
+  await store.advance(0);
   void queue.work(order);
   await store.advance(20_000);
   await queue.send(id, 'late', 'b');

@@ -14,7 +14,8 @@ export function direction(project: Project): string[] {
       if (other === undefined) return [`${path}:${line} src/ imports ${to}, which is outside it`];
       if (!project.files.has(to)) return [`${path}:${line} there is no ${to}`];
       if (isTest(to)) return [`${path}:${line} product code imports a test, ${to}`];
-      const isSimEntryPoint = path === 'src/sim.ts' && other === 'sim';
+      const isSimEntryPoint =
+        path === `src/${other}.ts` && (other === 'sim' || other === 'testing');
       if (other === layer || allowed.includes(other) || isSimEntryPoint) return [];
       return [`${path}:${line} ${layer} may not import ${other} (${to})`];
     });

@@ -1,0 +1,47 @@
+/** Notices when a virtual process starts something that takes real time. */
+import { createHook } from 'node:async_hooks';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { isCalledByApplication } from './source-line.ts';
+import { virtualProcess } from './virtual-process.ts';
+import { adopt, type NodeTimer } from './virtual-timers.ts';
+
+/** By the type of Node's async resource. Pipes and terminals are missing, so that `console.log()` works. */
+const kinds: Readonly<Record<string, string>> = {
+  FSREQCALLBACK: 'a file',
+  FSREQPROMISE: 'a file',
+  TCPWRAP: 'the network',
+  TCPSERVERWRAP: 'the network',
+  UDPWRAP: 'the network',
+  PIPECONNECTWRAP: 'the network',
+  HTTPCLIENTREQUEST: 'the network',
+  GETADDRINFOREQWRAP: 'the network',
+  QUERYWRAP: 'the network',
+  PROCESSWRAP: 'a child process',
+  WORKER: 'a worker thread',
+};
+
+/** A request on a pooled connection creates no resource. */
+const fetches = 'undici:request:create';
+
+export function watchRealIo(): Cancel {
+  const adopted: NodeTimer[] = [];
+  const init = (_id: number, type: string, _trigger: number, resource: object): void => {
+    const owner = virtualProcess.getStore();
+    if (owner === undefined) return;
+    if (Object.hasOwn(kinds, type)) owner.onRealIo(kinds[type]!);
+    // The application took its `setTimeout` before the simulation began. A test runner does so on purpose.
+    else if (type === 'Timeout' && isCalledByApplication()) {
+      adopted.push(resource as NodeTimer);
+      adopt(owner, resource as NodeTimer);
+    }
+  };
+  const onFetch = (): void => virtualProcess.getStore()?.onRealIo('the network');
+  const hook = createHook({ init, trackPromises: false }).enable();
+  subscribe(fetches, onFetch);
+  return () => {
+    hook.disable();
+    unsubscribe(fetches, onFetch);
+    for (const timer of adopted) timer.close();
+  };
+}

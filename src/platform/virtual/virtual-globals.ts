@@ -1,0 +1,141 @@
+/**
+ * Replaces time, timers and randomness for the code of virtual processes. All other code, such as the test
+ * runner or a concurrent test, still gets the originals.
+ */
+import nodeCrypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import timers from 'node:timers';
+import timerPromises from 'node:timers/promises';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { watchRealIo } from './real-io.ts';
+import { type VirtualProcess, virtualProcess } from './virtual-process.ts';
+import { type DelayOptions, delay, timeoutSignal, VirtualTimer } from './virtual-timers.ts';
+
+type Callback = (...args: unknown[]) => unknown;
+/** It may return `real`, which calls the original. */
+type Virtual = (owner: VirtualProcess, ...args: never[]) => unknown;
+
+const real = Symbol('real');
+
+const timer =
+  (repeats: boolean) =>
+  (owner: VirtualProcess, callback: Callback, delayMs: unknown, ...args: unknown[]) =>
+    typeof callback === 'function'
+      ? new VirtualTimer(owner, () => callback(...args), delayMs, repeats)
+      : real;
+const clear = (_: VirtualProcess, given: unknown) =>
+  VirtualTimer.of(given)?.close() ? undefined : real;
+
+const timerFunctions: Record<string, Virtual> = {
+  setTimeout: timer(false),
+  setInterval: timer(true),
+  setImmediate: (owner, callback: Callback, ...args) => timer(false)(owner, callback, 0, ...args),
+  clearTimeout: clear,
+  clearInterval: clear,
+  clearImmediate: clear,
+};
+
+const promisedTimers: Record<string, Virtual> = {
+  setTimeout: delay,
+  setImmediate: (owner, value, options?: DelayOptions) => delay(owner, 0, value, options),
+  async *setInterval(owner, delayMs: number, value, options?: DelayOptions) {
+    for (;;) yield await delay(owner, delayMs, value, options);
+  },
+};
+
+const nowMs = ({ clock }: VirtualProcess): number => Math.floor(clock.wallMs());
+
+function getRandomValues<View extends ArrayBufferView>({ random }: VirtualProcess, view: View) {
+  const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = random.uint32();
+  return view;
+}
+
+function randomUUID({ random }: VirtualProcess): string {
+  return 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replaceAll(/[xy]/g, (digit) =>
+    (digit === 'x' ? random.below(16) : 8 + random.below(4)).toString(16),
+  );
+}
+
+function uncaught(owner: VirtualProcess, event: string, error: unknown) {
+  if (event === 'uncaughtException' || event === 'unhandledRejection') owner.onUncaught(error);
+  else if (event !== 'rejectionHandled') return real;
+  return true;
+}
+
+function replacements(): [object, Record<string, Virtual>][] {
+  return [
+    [globalThis, timerFunctions],
+    [timers, timerFunctions],
+    [timerPromises, promisedTimers],
+    [
+      timerPromises.scheduler,
+      { wait: (owner, ms, options) => delay(owner, ms, undefined, options) },
+    ],
+    [AbortSignal, { timeout: timeoutSignal }],
+    [Date, { now: nowMs }],
+    [performance, { now: ({ clock }) => clock.monotonicMs() }],
+    [Math, { random: ({ random }) => random.fraction() }],
+    [crypto, { randomUUID, getRandomValues }],
+    [
+      nodeCrypto,
+      {
+        randomUUID,
+        randomBytes: (owner, size: number, callback) =>
+          callback ? real : getRandomValues(owner, Buffer.alloc(size)),
+      },
+    ],
+    [process, { emit: uncaught }],
+  ];
+}
+
+const virtualDate: ProxyHandler<DateConstructor> = {
+  construct(original, args, target) {
+    const owner = args.length === 0 ? virtualProcess.getStore() : undefined;
+    return Reflect.construct(original, owner ? [nowMs(owner)] : args, target);
+  },
+  apply: () => String(new Date()),
+};
+
+function dispatching(virtual: Virtual): ProxyHandler<Callback> {
+  return {
+    apply(original, self, args) {
+      const owner = virtualProcess.getStore();
+      const result = owner ? virtual(owner, ...(args as never[])) : real;
+      return result === real ? Reflect.apply(original, self, args) : result;
+    },
+  };
+}
+
+function replace(object: object, name: string, handler: ProxyHandler<object>): Cancel {
+  const before = Object.getOwnPropertyDescriptor(object, name);
+  const value = new Proxy(Reflect.get(object, name), handler);
+  const enumerable = before?.enumerable === true;
+  Object.defineProperty(object, name, { value, enumerable, configurable: true, writable: true });
+  return () => {
+    if (before === undefined) Reflect.deleteProperty(object, name);
+    else Object.defineProperty(object, name, before);
+  };
+}
+
+let users = 0;
+let undo: Cancel[] = [];
+
+/** The globals are replaced until the last user has called the result. */
+export function virtualGlobals(): Cancel {
+  if (users++ === 0) {
+    undo = replacements().flatMap(([object, functions]) =>
+      Object.entries(functions)
+        // Jest's jsdom environment has no `setImmediate`.
+        .filter(([name]) => name in object)
+        .map(([name, virtual]) => replace(object, name, dispatching(virtual))),
+    );
+    undo.push(replace(globalThis, 'Date', virtualDate), watchRealIo());
+    syncBuiltinESMExports();
+  }
+  return () => {
+    if (--users > 0) return;
+    for (const step of undo.splice(0)) step();
+    syncBuiltinESMExports();
+  };
+}

@@ -1,0 +1,97 @@
+/**
+ * Chooses the faults of a seed's runs. A fault strikes at a *point*: before or after the nth call of some
+ * name, on whichever instance makes it. That address mostly stays valid when other faults are removed.
+ */
+import type { Random } from '../ports/random.ts';
+import type { Settings, StoreFaultKind } from './options.ts';
+
+/** A `confirmation` is the response to a workload call. */
+export type CallType = 'write' | 'read' | 'outside' | 'timer' | 'confirmation';
+export type Side = 'before' | 'after';
+
+export interface Call {
+  readonly type: CallType;
+  readonly name: string;
+  /** From 1, across all instances. */
+  readonly occurrence: number;
+}
+
+export interface Fault {
+  readonly kind: StoreFaultKind;
+  readonly call: Call;
+  readonly side: Side;
+  /** A reply is lost only briefly, a replacement starts late, a deploy drains, or some instances survive a recovery. */
+  readonly isVariant: boolean;
+}
+
+/** Everything that decides a run. */
+export interface Plan {
+  /** Seeds the workload, the delays and the instances. */
+  readonly scenario: number;
+  readonly calls: number;
+  readonly faults: readonly Fault[];
+}
+
+/** How long a partition lasts: longer than a session and a call's timeout. */
+export const cutMs = 15_000;
+
+/** Where each kind of fault can make a difference. */
+const sides: Record<StoreFaultKind, Partial<Record<CallType, readonly Side[]>>> = {
+  crash: {
+    write: ['before', 'after'],
+    // A read has no effect, so a crash after it is the same.
+    read: ['before'],
+    outside: ['before', 'after'],
+    timer: ['before'],
+    confirmation: ['before', 'after'],
+  },
+  recovery: { confirmation: ['after'], outside: ['after'], write: ['after'] },
+  'lost-reply': { write: ['after'], outside: ['after'] },
+  partition: { write: ['before'], read: ['before'], outside: ['after'] },
+  deploy: { write: ['before'], outside: ['before'], timer: ['before'] },
+};
+
+/** An item has five attempts by default, and a scheduled run three, so more faults could fail a sound program. */
+const faultsMax = 2;
+/** How many calls of each name come first, and get every kind of fault. */
+const firstCalls = 2;
+
+/**
+ * The runs that follow one without faults, in phases.
+ * @param calls what that run called
+ */
+export function phasesOf(clean: Plan, calls: readonly Call[], settings: Settings, random: Random) {
+  const all = calls
+    .toSorted((a, b) => a.occurrence - b.occurrence)
+    .flatMap((call) =>
+      settings.faults.flatMap((kind) =>
+        (sides[kind][call.type] ?? []).map((side) => ({ kind, call, side, isVariant: false })),
+      ),
+    );
+  const isFirst = ({ call }: Fault) => call.occurrence <= firstCalls;
+  const alone = (matches: (fault: Fault) => boolean): Plan[] =>
+    all.filter(matches).map((fault) => ({ ...clean, faults: [fault] }));
+  return {
+    firstCrashes: alone((fault) => fault.kind === 'crash' && isFirst(fault)),
+    otherFaults: alone(
+      (fault) => fault.kind !== 'crash' && (isFirst(fault) || fault.call.type === 'confirmation'),
+    ),
+    laterCrashes: alone((fault) => fault.kind === 'crash' && !isFirst(fault)),
+    combination: () => combination(all, settings, random),
+  };
+}
+
+/** Has its own workload. A rare call is as likely a target as a frequent one. */
+function combination(all: readonly Fault[], settings: Settings, random: Random): Plan {
+  const pick = <Item>(items: readonly Item[]): Item => items[random.below(items.length)]!;
+  const pickFault = (): Fault => {
+    const ofKind = pick([...Map.groupBy(all, ({ kind }) => kind).values()]);
+    const ofName = pick([...Map.groupBy(ofKind, ({ call }) => call.name).values()]);
+    return { ...pick(ofName), isVariant: random.below(2) === 0 };
+  };
+  return {
+    scenario: random.uint32(),
+    calls: settings.calls ?? 2 + random.below(19),
+    faults: all.length === 0 ? [] : Array.from({ length: faultsMax }, pickFault),
+  };
+}

@@ -1,0 +1,84 @@
+/** Shrinks a failed run, and describes it. */
+import { replay } from '../platform/process/simulation-seed.ts';
+import { SimulationFailure } from '../sim/failure.ts';
+import type { Settings, StoreFailureReport } from './options.ts';
+import type { Plan } from './plans.ts';
+import type { TraceEntry } from './roles.ts';
+import { Run } from './run.ts';
+
+export { SimulationFailure };
+
+/** How many entries of the trace are shown before and after each fault, and at its end. */
+const shownBefore = 12;
+const shownAfter = 25;
+const fewerCalls = [1, 2, 3];
+
+export async function failureOf(failed: Run, seed: number): Promise<Error> {
+  const { settings } = failed.stage;
+  const traced = await new Run(settings, await shrink(failed, settings), true).play();
+  const repeats = traced.finding?.rule === failed.finding!.rule;
+  const { finding, stage } = repeats ? traced : failed;
+  const { rule, message, cause } = finding!;
+  const trace = stage.trace ?? [];
+  const faults = trace.flatMap(({ fault, who, text }) =>
+    fault ? [{ kind: fault, text: `${who}: ${text}` }] : [],
+  );
+  const { recurring } = stage.settling;
+  const sections = [
+    `seed ${seed} failed: ${message}`,
+    !repeats &&
+      'The same run passed when it was repeated. Does beforeRun() reset all state outside the store?',
+    repeats && faults.length === 0 && 'It fails without any fault.',
+    faults.length > 0 &&
+      ['The fewest faults that cause it:', ...faults.map(({ text }) => text)].join('\n  '),
+    trace.length > 0 && ['What happened:', ...excerpt(trace)].join('\n'),
+    rule === 'check' &&
+      recurring.size > 0 &&
+      `check() did not wait for these calls, which kept recurring: ${[...recurring].join(', ')}. If they do end, raise settleMs.`,
+    `To repeat it, pass seed: ${seed}, or run: ${replay(seed)}`,
+  ];
+  const text = sections.filter(Boolean).join('\n\n');
+  const failure = new SimulationFailure<StoreFailureReport>({ seed, rule, message, faults, text });
+  return cause === undefined ? failure : Object.assign(failure, { cause });
+}
+
+/** Drops each fault that the failure does not need, and then workload calls. */
+async function shrink(failed: Run, settings: Settings): Promise<Plan> {
+  let plan: Plan = { ...failed.plan, faults: failed.stage.injected };
+  const { rule } = failed.finding!;
+  const tryWith = async (changes: Partial<Plan>): Promise<boolean> => {
+    const { finding, stage } = await new Run(settings, { ...plan, ...changes }).play();
+    if (finding?.rule === rule) plan = { ...plan, ...changes, faults: stage.injected };
+    return finding?.rule === rule;
+  };
+  // Each further run would do that I/O again.
+  if (rule === 'real-io') return plan;
+  for (const fault of plan.faults)
+    await tryWith({ faults: plan.faults.filter((each) => each !== fault) });
+  // A check may count on the number of calls that the user has chosen.
+  if (settings.calls !== undefined) return plan;
+  const faults = plan.faults;
+  for (const calls of fewerCalls) {
+    if (calls >= plan.calls) break;
+    // Nor may it fail for want of calls.
+    if (
+      faults.length > 0 &&
+      (await new Run(settings, { ...plan, calls, faults: [] }).play()).finding
+    )
+      continue;
+    if (await tryWith({ calls })) break;
+  }
+  return plan;
+}
+
+function excerpt(trace: readonly TraceEntry[]): string[] {
+  const anchors = [...trace.keys()].filter((at) => trace[at]!.fault !== undefined);
+  if (anchors.length === 0) anchors.push(0);
+  anchors.push(trace.length);
+  const isShown = (at: number) =>
+    anchors.some((anchor) => at >= anchor - shownBefore && at <= anchor + shownAfter);
+  return trace.flatMap(({ atMs, who, text, fault }, at) => {
+    if (!isShown(at)) return isShown(at - 1) ? ['  …'] : [];
+    return `${fault ? '>' : ' '} ${(atMs / 1000).toFixed(3).padStart(8)} s  ${who}  ${text}`;
+  });
+}

@@ -1,0 +1,118 @@
+/** Runs one plan: starts the instances, makes the workload's calls, lets the run settle, and checks it. */
+import type { Work } from '../store/runtime/work.ts';
+import { Clients } from './clients.ts';
+import type { Finding } from './findings.ts';
+import type { Settings } from './options.ts';
+import type { Plan } from './plans.ts';
+import type { SimulatedProcess } from './simulated-process.ts';
+import { Stage } from './stage.ts';
+
+/** Work counts as never settling after this many clock steps, or this much time, without progress. */
+const stalledStepsMax = 50_000;
+const stalledMsMax = 40 * 86_400_000;
+
+export class Run {
+  readonly plan: Plan;
+  readonly stage: Stage;
+  readonly clients: Clients;
+  /** How often the clock has moved, as a measure of the run's cost. */
+  steps = 0;
+  /** The store refers weakly to a handler that it has abandoned, so this keeps it. */
+  #jobs: Work[] = [];
+
+  constructor(settings: Settings, plan: Plan, isTraced = false) {
+    this.plan = plan;
+    this.stage = new Stage(settings, plan, isTraced);
+    this.clients = new Clients(this.stage);
+  }
+
+  get finding(): Finding | undefined {
+    return this.stage.findings.first;
+  }
+
+  async play(): Promise<this> {
+    const { stage, clients } = this;
+    const { beforeRun, instances } = stage.settings;
+    await this.#call('beforeRun()', 'error', stage.world, () => beforeRun?.());
+    for (let count = 0; count < instances && !this.finding; count++) stage.launch(0);
+    await this.#waitFor(() => stage.running.length < instances && 'start()');
+    stage.bucket.upload();
+    stage.phase = 'working';
+    if (!this.finding) clients.start(this.plan.calls);
+    await this.#settle();
+    stage.phase = 'checking';
+    await this.#check();
+    for (const instance of [...stage.instances]) instance.kill();
+    await stage.clock.settle();
+    return this;
+  }
+
+  async #settle(): Promise<void> {
+    const { settling } = this.stage;
+    for (;;) {
+      await this.#waitFor(() => this.#unfinished());
+      if (this.finding || settling.leftMs <= 0) return;
+      await this.#step(settling.leftMs);
+    }
+  }
+
+  #unfinished(): string | false {
+    const { instances, running, settings } = this.stage;
+    this.#jobs = [...instances].flatMap(({ store }) => store.core.work.filter(() => true));
+    const [call] = this.clients.pending;
+    const [job] = this.#jobs;
+    if (job !== undefined)
+      return `the handler of item ${job.init.id} in queue ${job.init.item?.queue}`;
+    if (running.length < settings.instances) return 'start()';
+    return call !== undefined && `workload call ${call}`;
+  }
+
+  async #check(): Promise<void> {
+    const { settings, running, findings } = this.stage;
+    const [instance] = running;
+    if (instance === undefined) return;
+    const context = { app: instance.app, outcomes: [...this.clients.outcomes] };
+    const verdict = await this.#call('check()', 'check', instance, () => settings.check?.(context));
+    if (verdict === false) findings.report('check', 'check() returned false');
+    else if (typeof verdict === 'string' && verdict !== '') findings.report('check', verdict);
+  }
+
+  /** Calls the user's function, and moves the clock until it has settled. */
+  async #call(name: string, rule: Finding['rule'], where: SimulatedProcess, code: () => unknown) {
+    if (this.finding) return undefined;
+    let result: { value: unknown } | undefined;
+    where
+      .enter(async () => code())
+      .then(
+        (value) => (result = { value }),
+        (error: unknown) => this.stage.findings.threw(rule, `${name} threw`, error),
+      );
+    await this.#waitFor(() => result === undefined && name);
+    return result?.value;
+  }
+
+  /** Moves the clock for as long as `pending` names something. */
+  async #waitFor(pending: () => string | false): Promise<void> {
+    const { clock, settling, findings } = this.stage;
+    const fromMs = clock.monotonicMs();
+    await clock.settle();
+    for (let stalledSteps = 0; !this.finding; stalledSteps++) {
+      const what = pending();
+      if (what === false) return;
+      const { progressMs } = settling;
+      const leftMs = Math.max(fromMs, progressMs) + stalledMsMax - clock.monotonicMs();
+      if (leftMs <= 0 || stalledSteps > stalledStepsMax) {
+        const text = `${what} never settles: it waits for something that does not happen, or for real I/O`;
+        return findings.report('never-settles', text);
+      }
+      await this.#step(leftMs);
+      if (settling.progressMs > progressMs) stalledSteps = 0;
+    }
+  }
+
+  #step(limitMs: number): Promise<void> {
+    const { clock } = this.stage;
+    this.steps++;
+    return clock.advance(Math.min(clock.idleMs, limitMs));
+  }
+}

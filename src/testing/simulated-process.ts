@@ -1,0 +1,54 @@
+/** What an instance and the outside world have in common: an async context on the run's clock. */
+import type { SeededRandom } from '../base/seeded-random.ts';
+import { sourceLine } from '../platform/virtual/source-line.ts';
+import { type VirtualProcess, virtualProcess } from '../platform/virtual/virtual-process.ts';
+import type { Cancel } from '../ports/callbacks.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Findings } from './findings.ts';
+
+export interface ProcessHost {
+  readonly clock: Clock;
+  readonly random: SeededRandom;
+  readonly findings: Findings;
+}
+
+export class SimulatedProcess implements VirtualProcess {
+  readonly name: string;
+  readonly clock: Clock;
+  readonly random: SeededRandom;
+  readonly #findings: Findings;
+
+  constructor(name: string, { clock, random, findings }: ProcessHost) {
+    this.name = name;
+    this.clock = clock;
+    this.random = random.fork();
+    this.#findings = findings;
+  }
+
+  enter<Result>(code: () => Result): Result {
+    return virtualProcess.run(this, code);
+  }
+
+  /** Runs a callback that has no caller to throw to. */
+  guard(callback: () => void): void {
+    try {
+      this.enter(callback);
+    } catch (error) {
+      this.onUncaught(error);
+    }
+  }
+
+  setTimer(delayMs: number, callback: () => void): Cancel {
+    return this.clock.after(delayMs, () => this.guard(callback));
+  }
+
+  onUncaught(error: unknown): void {
+    this.#findings.threw('error', `${this.name} did not handle an error`, error);
+  }
+
+  onRealIo(what: string): void {
+    const line = sourceLine();
+    const text = `${this.name} started real I/O on ${what}${line ? ` at ${line}` : ''}: a simulation cannot wait for it or repeat it, so use a fake, through outside()`;
+    this.#findings.report('real-io', text);
+  }
+}
