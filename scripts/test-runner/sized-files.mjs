@@ -37,6 +37,7 @@ export const sizedFiles = [
   'test/store/simulation/embedded-world.ci.test.ts',
   'test/store/simulation/local-world.ci.test.ts',
   'test/store/simulation/scenarios.ci.test.ts',
+  'test/store/testing/applications.ci.test.ts',
   'test/store/workflows/effects.ci.test.ts',
   'test/store/workflows/random-programs.ci.test.ts',
 ];

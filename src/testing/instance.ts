@@ -66,9 +66,10 @@ export class Instance extends SimulatedProcess implements Caller {
 
   override setTimer(delayMs: number, callback: () => void): Cancel {
     const line = this.stage.trace && sourceLine();
-    return this.#backend.clock.after(delayMs, () => {
+    return super.setTimer(delayMs, () => {
+      if (this.killed.aborted) return;
       this.stage.begin(this, 'timer', 'timer', line);
-      if (this.state !== 'dead') callback();
+      if (!this.killed.aborted) callback();
     });
   }
 

@@ -3,7 +3,6 @@ import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { MemoryBucket } from '../store/backends/memory-bucket.ts';
 import type { Settings, StoreFaultKind } from './options.ts';
 import type { Call, CallType, Side } from './plans.ts';
-import type { Settling } from './settling.ts';
 import type { ProcessHost, SimulatedProcess } from './simulated-process.ts';
 
 export interface TraceEntry {
@@ -33,7 +32,6 @@ export interface Caller extends SimulatedProcess {
 export interface Host extends ProcessHost {
   readonly settings: Settings;
   readonly bucket: MemoryBucket;
-  readonly settling: Settling;
   /** Where the fakes run. */
   readonly world: SimulatedProcess;
   readonly latencyMsMax: number;

@@ -10,6 +10,10 @@ import { Stage } from './stage.ts';
 /** Work counts as never settling after this many clock steps, or this much time, without progress. */
 const stalledStepsMax = 50_000;
 const stalledMsMax = 40 * 86_400_000;
+/** The same for a handler that no timer can wake. Its default timeout of an hour would hide that. */
+const handlerStalledMsMax = 50 * 60_000;
+/** A longer `settleMs` is cut short here if nothing is left to do, so that `check` still finds the finished items. */
+const quietMsMax = 12 * 3_600_000;
 
 export class Run {
   readonly plan: Plan;
@@ -48,12 +52,33 @@ export class Run {
   }
 
   async #settle(): Promise<void> {
-    const { settling } = this.stage;
+    const { settling, clock } = this.stage;
     for (;;) {
       await this.#waitFor(() => this.#unfinished());
       if (this.finding || settling.leftMs <= 0) return;
-      await this.#step(settling.leftMs);
+      const quietLeftMs = settling.progressMs + quietMsMax - clock.monotonicMs();
+      await this.#step(Math.min(settling.leftMs, quietLeftMs > 0 ? quietLeftMs : Infinity));
+      const hasBecomeQuiet =
+        quietLeftMs > 0 && clock.monotonicMs() >= settling.progressMs + quietMsMax;
+      if (hasBecomeQuiet && !(await this.#hasWorkAhead())) return;
     }
+  }
+
+  /** Whether there is a timer, a schedule or an unfinished item. */
+  async #hasWorkAhead(): Promise<unknown> {
+    const { stage } = this;
+    const [instance] = stage.running;
+    if (instance === undefined || stage.settling.timersUntilMs > stage.clock.monotonicMs())
+      return true;
+    const { store } = instance;
+    stage.phase = 'checking';
+    const hasWork = await this.#call('the store', 'error', instance, async () => {
+      const sizes = (await store.queues()).map(({ name }) => store.queue(name).size());
+      const scheduled = store.core.scheduledQueues.size + (await store.jobs()).length;
+      return scheduled > 0 || (await Promise.all(sizes)).some((size) => size > 0);
+    });
+    stage.phase = 'working';
+    return hasWork;
   }
 
   #unfinished(): string | false {
@@ -99,8 +124,14 @@ export class Run {
     for (let stalledSteps = 0; !this.finding; stalledSteps++) {
       const what = pending();
       if (what === false) return;
-      const { progressMs } = settling;
-      const leftMs = Math.max(fromMs, progressMs) + stalledMsMax - clock.monotonicMs();
+      const { progressMs, timersUntilMs } = settling;
+      const sinceMs = Math.max(fromMs, progressMs);
+      const handlerEndMs = Math.max(sinceMs, timersUntilMs) + handlerStalledMsMax;
+      const endMs = Math.min(
+        sinceMs + stalledMsMax,
+        this.#jobs.length > 0 ? handlerEndMs : Infinity,
+      );
+      const leftMs = endMs - clock.monotonicMs();
       if (leftMs <= 0 || stalledSteps > stalledStepsMax) {
         const text = `${what} never settles: it waits for something that does not happen, or for real I/O`;
         return findings.report('never-settles', text);

@@ -12,6 +12,8 @@ const gapWaitMs = 1_000;
 export class Settling {
   /** When the run last made progress, or will have. */
   progressMs = 0;
+  /** When the latest timer of the application or a fake is due. */
+  timersUntilMs = 0;
   /** The names that no longer count. */
   readonly recurring = new Set<string>();
   readonly #clock: Clock;
@@ -38,6 +40,10 @@ export class Settling {
       Object.assign(seen, { seconds: seen.seconds + 1, lastMs: nowMs });
     if (seen.seconds <= secondsMax[name.startsWith('queue') ? 'queue' : 'other']) this.isBusyFor(0);
     else this.recurring.add(name);
+  }
+
+  noteTimer(delayMs: number): void {
+    this.timersUntilMs = Math.max(this.timersUntilMs, this.#clock.monotonicMs() + delayMs);
   }
 
   noteTravel(delayMs: number): void {

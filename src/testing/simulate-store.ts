@@ -10,7 +10,9 @@ import { failureOf } from './report.ts';
 import { Run } from './run.ts';
 
 const callsDefault = 6;
-const combinationsMax = 40;
+/** Fewer calls have fewer ways to overlap. */
+const combinationsPerCall = 6;
+const combinationsMax = 60;
 /** The clock steps after which each phase ends, so that a large application gets fewer runs. */
 const stepsMax = {
   firstCrashes: 100_000,
@@ -39,9 +41,10 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
     const clean = { scenario: random.uint32(), calls: settings.calls ?? callsDefault, faults: [] };
     const { calls } = (await play(clean, seed)).stage;
     const { combination, ...single } = phasesOf(clean, calls, settings, random);
+    const length = Math.min(combinationsPerCall * clean.calls, combinationsMax);
     const phases = {
       ...single,
-      combinations: Array.from({ length: combinationsMax }, combination),
+      combinations: Array.from({ length }, combination),
     };
     for (const [phase, plans] of Object.entries(phases)) {
       let stepsLeft = stepsMax[phase as keyof typeof phases];

@@ -5,11 +5,13 @@ import { type VirtualProcess, virtualProcess } from '../platform/virtual/virtual
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Findings } from './findings.ts';
+import type { Settling } from './settling.ts';
 
 export interface ProcessHost {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly findings: Findings;
+  readonly settling: Settling;
 }
 
 export class SimulatedProcess implements VirtualProcess {
@@ -17,12 +19,14 @@ export class SimulatedProcess implements VirtualProcess {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly #findings: Findings;
+  readonly #settling: Settling;
 
-  constructor(name: string, { clock, random, findings }: ProcessHost) {
+  constructor(name: string, { clock, random, findings, settling }: ProcessHost) {
     this.name = name;
     this.clock = clock;
     this.random = random.fork();
     this.#findings = findings;
+    this.#settling = settling;
   }
 
   enter<Result>(code: () => Result): Result {
@@ -39,6 +43,7 @@ export class SimulatedProcess implements VirtualProcess {
   }
 
   setTimer(delayMs: number, callback: () => void): Cancel {
+    this.#settling.noteTimer(delayMs);
     return this.clock.after(delayMs, () => this.guard(callback));
   }
 

@@ -162,6 +162,36 @@ test('on memoryStore(), a question and a Stop are flushed, and a purged question
   expect(output).toContain('flushed\n202\nflushed\n202\nflushed\n200\ndata: 1000');
 });
 
+test('under simulateStore(), each answer is complete and paid once', () => {
+  const output = app.runScript(`
+    import { simulateStore } from 'quorate/testing';
+    import { chat } from './chat.mjs';
+    import { mockModel } from './original-model.mjs';
+
+    const { faults } = await simulateStore({
+      instances: 2,
+      calls: 1,
+      start: async (store, { outside }) => ({ store, routes: await chat(store, outside(mockModel())) }),
+      async workload({ app, call }) {
+        app.routes.onError((error) => { if (error.code === 'item-exists') return new Response(); throw error; });
+        await app.routes.request('/answers/' + call, { method: 'PUT', body: 'Count to 3', headers: { cookie: 'user=ada' } });
+        return 'ada:' + call;
+      },
+      async check({ app, outcomes }) {
+        const ids = outcomes.flatMap(({ value }) => value ?? []);
+        for (const id of ids) {
+          const { chunks } = await app.store.queue('answers').outputSoFar(id);
+          if (chunks.map(({ value }) => value.text).join('') !== '1 2 3') return JSON.stringify(chunks);
+        }
+        const { body } = await app.routes.request('/credits', { headers: { cookie: 'user=ada' } });
+        for await (const part of body.pipeThrough(new TextDecoderStream()))
+          if (part.startsWith('data')) return part.trim() === 'data: ' + (1000 - 3 * ids.length) || part;
+      },
+    });
+    console.log('passed', Object.keys(faults).length, 'kinds');`);
+  expect(output).toContain('passed 5 kinds');
+});
+
 test('an answer is right after a rolling deploy', async () => {
   const page = await halfAnswered();
   const { producer } = app;

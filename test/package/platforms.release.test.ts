@@ -81,7 +81,7 @@ describe('under Jest without configuration', () => {
       const files = ['first', 'second'].map((name) => `${name}.test.${extension}`);
       for (const file of files) writeFileSync(join(project.folder, file), code);
       const jest = [project.tool('jest', 'bin', 'jest.js'), '--runInBand', '--testTimeout=60000'];
-      expect(project.run(process.execPath, [...flags, ...jest, ...files])).toContain('10 passed');
+      expect(project.run(process.execPath, [...flags, ...jest, ...files])).toContain('12 passed');
     },
   );
 });

@@ -1,8 +1,9 @@
 /** Runs under Jest in a user's project, as an ES module and converted to CommonJS. */
-import { deepEqual, equal } from 'node:assert';
+import { deepEqual, equal, rejects } from 'node:assert';
 import { mkdtempSync } from 'node:fs';
 import { machine, openMember, QuorateError } from 'quorate';
 import { memoryStore, openStore, QuorateError as StoreError } from 'quorate/store';
+import { simulateStore } from 'quorate/testing';
 
 const test = Reflect.get(globalThis, 'test');
 const options = () => ({ name: 'a', dataDir: `${mkdtempSync('data-')}/a`, listen: '127.0.0.1:0' });
@@ -29,6 +30,23 @@ test('a store in memory works under fake timers', async () => {
   } finally {
     fake.useRealTimers();
   }
+});
+
+test('a simulation finds a repeated charge, on virtual time', async () => {
+  /** @type {number[]} */
+  const charges = [];
+  const simulation = simulateStore({
+    calls: 1,
+    beforeRun: () => charges.splice(0),
+    start: (_, { outside }) => outside(charges),
+    async workload({ app }) {
+      await new Promise((resolve) => setTimeout(resolve, 3_600_000));
+      // On a crashed instance, this throws, which Jest must not see.
+      void Promise.resolve().then(() => app.push(Date.now()).toFixed());
+    },
+    check: () => charges.length < 2,
+  });
+  await rejects(simulation, /crash after outside: push/);
 });
 
 test('a store on disk opens and reopens', async () => {

@@ -1,0 +1,257 @@
+/** What `simulateStore()` promises besides finding bugs: virtual time, outcomes, reports and seeds. */
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Refusal, type Store } from '../../../src/store.ts';
+import {
+  type SimulateStoreOptions,
+  SimulationFailure,
+  type StoreFailureReport,
+  simulateStore,
+} from '../../../src/testing.ts';
+import { forever } from '../support/rig.ts';
+import { plantedBugs } from './planted-bugs.ts';
+
+type Options<App, Value> = Partial<SimulateStoreOptions<App, Value>>;
+
+/** One call on one instance, without faults. */
+const simulate = <App = Store, Value = unknown>(options: Options<App, Value>) =>
+  simulateStore({
+    instances: 1,
+    calls: 1,
+    faults: [],
+    start: (store) => store as App,
+    workload: () => undefined as Value,
+    ...options,
+  });
+
+async function reportOf(simulation: Promise<unknown>): Promise<StoreFailureReport> {
+  const failure = await simulation.catch((error: unknown) => error);
+  expect(failure).toBeInstanceOf(SimulationFailure);
+  return (failure as SimulationFailure<StoreFailureReport>).report;
+}
+
+const [charge] = plantedBugs['a charge without a key'];
+const [command] = plantedBugs['a command in a step without a key'];
+const [confirmation] = plantedBugs['a confirmation without flush()'];
+
+describe('a failure', () => {
+  it('names its seed, its fault and the source lines, and the seed repeats it', async () => {
+    const { text } = await reportOf(simulateStore({ ...charge(false), seed: 7, seeds: 3 }));
+    expect(text).toMatch(/^seed 7 failed: check\(\) returned false/);
+    expect(text).toMatch(/outside: add\('order \d+', undefined\) test.*planted-bugs.ts:\d+/);
+    expect(text).toMatch(/^> .* crash after outside: add/m);
+    vi.stubEnv('QUORATE_SEED', '7');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect((await reportOf(simulateStore(charge(false)))).text).toBe(text);
+  });
+
+  it("shows the line of a machine's command", async () => {
+    const { text } = await reportOf(simulateStore({ ...command(false), calls: 1 }));
+    expect(text).toMatch(/store: write test.*planted-bugs.ts:\d+.*\n>.* crash after store: write/);
+  });
+
+  it('says when a fake was not reset', async () => {
+    let runs = 0;
+    const { text } = await reportOf(simulate({ check: () => ++runs !== 2 }));
+    expect(text).toContain('Does beforeRun() reset');
+  });
+
+  const fail = (): never => {
+    throw new TypeError('a bug');
+  };
+  const hangsIn = (work: (store: Store) => unknown): Options<Store, unknown> => ({
+    workload: ({ app }) => void work(app),
+  });
+  it.each<[StoreFailureReport['rule'], string, Options<Store, unknown>]>([
+    ['check', 'too few', { check: async () => 'too few' }],
+    ['check', 'check() threw: TypeError: a bug', { check: fail }],
+    ['error', 'start() threw', { start: fail }],
+    ['error', 'workload() threw', { workload: fail }],
+    ['error', 'did not handle', { workload: () => void setTimeout(fail, 10) }],
+    ['error', 'did not handle', { workload: () => void delay(10).then(fail) }],
+    ['real-io', 'simulate-store.ci.test.ts:', { workload: () => readFile(import.meta.filename) }],
+    ['never-settles', 'workload call 0', { workload: forever }],
+    ['never-settles', 'start()', { start: forever }],
+    ['never-settles', 'check()', { check: forever }],
+    [
+      'never-settles',
+      'item a in queue jobs',
+      hangsIn((store) => [
+        store.queue('jobs').work(forever),
+        store.queue('jobs').push(1, { id: 'a' }),
+      ]),
+    ],
+    [
+      'never-settles',
+      'item a in queue runs',
+      hangsIn((store) => [
+        store.workflow('runs').work((_, run) => run.step('hang', forever)),
+        store.workflow('runs').push(1, { id: 'a' }),
+      ]),
+    ],
+  ])('has the rule %s for "%s"', async (rule, message, options) => {
+    const report = await reportOf(simulate(options));
+    expect(report).toMatchObject({ rule, message: expect.stringContaining(message) });
+  });
+});
+
+describe('time and randomness', () => {
+  it('are virtual, and the same for one seed', async () => {
+    const early = promisify(setTimeout);
+    const draws = async (seed: number) => {
+      const drawn: unknown[] = [];
+      await simulate({
+        seed,
+        async workload() {
+          const [startedMs, fromMs] = [Date.now(), performance.now()];
+          clearTimeout(setTimeout(() => drawn.push('cleared'), 5));
+          await delay(3_600_000);
+          await early(3_600_000);
+          await delay(1e9, 0, { signal: AbortSignal.timeout(3_600_000) }).catch(() => {});
+          expect([new Date(new Date()).getTime() - startedMs, performance.now() - fromMs]).toEqual([
+            10.8e6, 10.8e6,
+          ]);
+          drawn.push(Math.random(), randomUUID(), crypto.randomUUID());
+        },
+      });
+      expect(new Set(drawn).size).toBe(drawn.length);
+      return drawn;
+    };
+    const [first, same, other] = await Promise.all([draws(1), draws(1), draws(2)]);
+    expect(same).toEqual(first);
+    expect(other).not.toEqual(first);
+  });
+
+  it('stay real for other code, and are restored after a failure', async () => {
+    const globals = () => [
+      Date,
+      Date.now,
+      setTimeout,
+      Math.random,
+      crypto.randomUUID,
+      process.emit,
+    ];
+    const before = globals();
+    const startedMs = Date.now();
+    const failing = reportOf(simulate({ check: () => false }));
+    expect(Date.now() - startedMs).toBeLessThan(3_600_000);
+    await failing;
+    expect(globals()).toEqual(before);
+  });
+
+  it('need no real timers', async () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const { outcomes } = await simulate({
+      workload: () => new Promise((wake) => setTimeout(wake, 5)),
+    });
+    expect(outcomes.confirmed).toBeGreaterThan(0);
+  });
+});
+
+describe('a crash', () => {
+  it('repeats a call elsewhere with the same values, after an unknown outcome', async () => {
+    let attempts: [instance: string, value: number][] = [];
+    const { outcomes } = await simulate({
+      instances: 2,
+      faults: ['crash'],
+      beforeRun: () => (attempts = []),
+      start: (_, { instance }) => instance,
+      workload: ({ app, random }) => delay(10, attempts.push([app, random.uint32()])),
+      check({ outcomes }) {
+        const states = [...attempts.slice(1).map(() => 'unknown'), 'confirmed'];
+        expect(outcomes.map(({ state }) => state)).toEqual(states);
+        expect(new Set(attempts.map(([instance]) => instance)).size).toBe(attempts.length);
+        expect(new Set(attempts.map(([, value]) => value)).size).toBe(1);
+      },
+    });
+    expect(outcomes.unknown).toBeGreaterThan(0);
+  });
+
+  it("stops the instance's timers and its calls of a returned handle, but not a fake's timers", async () => {
+    const counts = { opened: 0, ready: 0, closed: 0, finished: 0 };
+    const pool = Object.freeze({
+      async open() {
+        counts.opened++;
+        setTimeout(() => counts.ready++, 5_000);
+        return { close: () => counts.closed++ };
+      },
+    });
+    const { outcomes, faults } = await simulate({
+      faults: ['crash'],
+      start: (_, { outside }) => outside({ pool }),
+      async workload({ app }) {
+        const connection = await app.pool.open();
+        await delay(100).finally(() => connection.close());
+        counts.finished++;
+      },
+    });
+    expect(faults.crash).toBeGreaterThan(0);
+    expect(counts.ready).toBe(counts.opened);
+    expect(counts.closed).toBeLessThan(counts.opened);
+    expect(counts.finished).toBeGreaterThanOrEqual(outcomes.confirmed);
+  });
+});
+
+it('a refusal is a rejected outcome, and is not repeated', async () => {
+  const error = new Refusal('sold-out', 'no seats');
+  await simulate({
+    workload: () => Promise.reject(error),
+    check: ({ outcomes }) => expect(outcomes).toEqual([{ call: 0, state: 'rejected', error }]),
+  });
+});
+
+it('an unhandled error that a fault has caused restarts the instance', async () => {
+  const started = new Set<string>();
+  await simulate({
+    faults: ['lost-reply'],
+    start: (_, { outside, instance }) => started.add(instance) && outside(async () => {}),
+    workload: ({ app }) => void app(),
+  });
+  expect(started).toContain('instance 2');
+});
+
+it.each([
+  [3_600_000, 'sleeping'],
+  [2 * 86_400_000, 'completed'],
+])('with settleMs: %i, a run that sleeps for a day is %s', async (settleMs, state) => {
+  await simulate({
+    settleMs,
+    start(store) {
+      void store.workflow('runs').work((_, run) => run.sleep('day', 86_400_000));
+      return store.workflow('runs');
+    },
+    workload: ({ app }) => app.push(null, { id: 'a' }),
+    check: async ({ app }) => expect(await app.get('a')).toMatchObject({ state }),
+  });
+});
+
+it("recover: 'manual' injects a recovery only if faults lists it", async () => {
+  const options = { ...confirmation(false), instances: 1, calls: 1, recover: 'manual' } as const;
+  expect((await simulateStore(options)).faults.recovery).toBeUndefined();
+  const { faults } = await reportOf(simulateStore({ ...options, faults: ['recovery'] }));
+  expect(faults).toMatchObject([{ kind: 'recovery' }]);
+});
+
+it.each<[object, string]>([
+  [{ settle: 1 }, 'did you mean `settleMs`'],
+  [{ faults: ['crashes'] }, 'one of crash, lost-reply'],
+  [{ recover: true }, 'one of auto, manual'],
+  [{ instances: 0 }, 'instances is 0'],
+  [{ seeds: 0 }, 'seeds is 0'],
+  [{ start: undefined }, 'start is undefined'],
+])('rejects the options %o', async (options, text) => {
+  const message = expect.stringContaining(text);
+  await expect(simulate(options)).rejects.toMatchObject({ code: 'invalid-config', message });
+});
+
+it('runs under node:test, from CommonJS', async () => {
+  const file = `${import.meta.dirname}/node-test.cjs.txt`;
+  const args = ['--input-type=commonjs', '--test-reporter=tap', '-e', await readFile(file, 'utf8')];
+  const { stdout } = await promisify(execFile)(process.execPath, args);
+  expect(stdout).toMatch(/# pass 1\n# fail 0/);
+});
