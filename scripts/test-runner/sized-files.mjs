@@ -38,6 +38,7 @@ export const sizedFiles = [
   'test/store/simulation/local-world.ci.test.ts',
   'test/store/simulation/scenarios.ci.test.ts',
   'test/store/testing/applications.ci.test.ts',
+  'test/store/testing/planted-bugs.ci.test.ts',
   'test/store/workflows/effects.ci.test.ts',
   'test/store/workflows/random-programs.ci.test.ts',
 ];

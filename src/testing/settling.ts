@@ -34,6 +34,8 @@ export class Settling {
   }
 
   noteCall(name: string): void {
+    // A worker renews the claim of a hanging step by itself.
+    if (name.endsWith(': progress')) return;
     const nowMs = this.#clock.monotonicMs();
     const seen = this.#seen.getOrInsert(name, { seconds: 1, lastMs: nowMs });
     if (nowMs - seen.lastMs >= 1_000)

@@ -5,7 +5,10 @@ import {
   type StoreFailureReport,
   simulateStore,
 } from '../../../src/testing.ts';
+import { sized } from '../../soak/sized.ts';
 import { plantedBugs } from './planted-bugs.ts';
+
+const size = sized({ short: { instances: 2, calls: 2 }, full: { seeds: 3 } });
 
 describe.each(Object.entries(plantedBugs))('%s', (_, [program, faults]) => {
   it('is found, with the fewest faults', async () => {
@@ -16,11 +19,11 @@ describe.each(Object.entries(plantedBugs))('%s', (_, [program, faults]) => {
       rule: 'check',
       faults: faults.map((kind) => ({ kind })),
     });
-  }, 120_000);
+  });
 
   it('passes once it is corrected', async () => {
-    const summary = await simulateStore(program(true));
+    const summary = await simulateStore({ ...program(true), ...size });
     expect(Object.keys(summary.faults)).toHaveLength(5);
     expect(summary.outcomes.confirmed).toBeGreaterThan(summary.runs);
-  }, 120_000);
+  });
 });
