@@ -130,6 +130,8 @@ async function sendOne(flow: Flow, sites: Sites, { instance, mayBeStale }: Route
     const read = () => JSON.parse(untracked(data, () => JSON.stringify(data)));
     const loaded = { ...read(), cookie: undefined };
     isStale = !isDeepStrictEqual(loaded, { ...before, cookie: undefined });
+    // A copy of a destroyed session may have no fields.
+    isStale ||= !before && local.jar.get('connect.sid')?.includes(request.sessionID) === true;
     lacked = Object.keys(before ?? {}).filter((name) => !(name in loaded));
     const result = await handler(data, request, response);
     isChanged = !isDeepStrictEqual(loaded, { ...read(), cookie: undefined });
