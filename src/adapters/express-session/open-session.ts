@@ -117,11 +117,12 @@ export class OpenSession {
 
   /** Stores only the cookie and its expiry. */
   touch(contents: string): Promise<unknown> {
-    const { id, ttlMs, cookiePart } = this;
+    const { id, ttlMs, cookiePart, writing } = this;
     const isForced = this.contents !== undefined && this.contents !== contents;
     return this.#write(contents, async (seen) => {
-      // The save before it may have found another request's settings only now.
-      if (this.hasOthersCookie && !isForced) return undefined;
+      // The save before it may have failed, which it reports itself, or found another request's settings.
+      const [save] = writing ? await Promise.allSettled([writing]) : [];
+      if (!isForced && (save?.status === 'rejected' || this.hasOthersCookie)) return undefined;
       await this.#host.map.touch(id, ttlMs, withCookieOf(cookiePart), { seen, isForced });
       return undefined;
     });

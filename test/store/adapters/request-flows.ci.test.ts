@@ -262,6 +262,23 @@ it("a stale stream that ends during its save keeps another request's cookie sett
   expect(await site.data()).toEqual({ a: 1, b: 2 });
 });
 
+it('a stream whose save conflicts does not store its cookie settings', async () => {
+  const site = await sessionSite('local');
+  await site.send(1, (data) => (data.a = 1));
+  site.lag(true);
+  await site.send(1, (data) => (data.a = 2), { isForwarded: true });
+  await site.pass(1_000);
+  const result = await site.send(0, (data, request, response) => {
+    data.b = data.a;
+    endings.forget!(data, request, response);
+    response.write('null');
+    return response.end();
+  });
+  site.lag(false);
+  await site.pass(200_000);
+  expect([result, await site.data()]).toEqual(['failed', undefined]);
+});
+
 it('limits differ only as the manual lists', { timeout: 600_000 }, async () => {
   const differences = new Set<string>();
   const t = rig();
