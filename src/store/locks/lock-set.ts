@@ -48,7 +48,9 @@ export async function acquireAll(
   const sinceMs = core.clock.monotonicMs();
   for (;;) {
     const holds = new Map<string, HeldLock>();
-    const together = new JointRequest(core, keys);
+    const { mode = 'native' } = core.executor.cluster;
+    // Plain etcd grants no lock in its reply, so the later requests would always be withdrawn.
+    const together = new JointRequest(core, mode === 'native' ? keys : []);
     try {
       for (const key of keys) {
         holds.set(key, await acquire(core, key, options, true, sinceMs, together));

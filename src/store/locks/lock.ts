@@ -196,13 +196,16 @@ export class JointRequest {
     this.#keys = keys;
   }
 
-  /** The first call sends all requests. Undefined if this one was taken before, or withdrawn. */
+  /** The first call sends all requests. Undefined if this one was taken before. */
   take(key: string, permits: number): Promise<Place | undefined> | undefined {
     if (this.#untaken === undefined) {
       this.#untaken = new Map(this.#keys.map((each) => [each, join(this.#core, each, permits)]));
       // Whoever takes or withdraws a request handles its failure.
       void Promise.allSettled(this.#untaken.values());
     }
+    // A new request must not queue behind its own withdrawn one, which would count as another holder.
+    if (this.#withdrawn !== undefined)
+      return this.#withdrawn.then(() => join(this.#core, key, permits));
     const joining = this.#untaken.get(key);
     this.#untaken.delete(key);
     return joining;

@@ -1,6 +1,6 @@
 /** Several locks are requested together, and a caller that waits holds none of the later ones. */
 import { expect, it } from 'vitest';
-import { numbers, rejects, rig } from '../support/rig.ts';
+import { numbers, override, rejects, rig } from '../support/rig.ts';
 
 const isFree = { waitMs: 0 };
 
@@ -49,4 +49,35 @@ it('frees all locks after an abort during its request', async () => {
     10,
     t.other.lock(['a', 'b'], () => {}, isFree),
   );
+});
+
+/** A store on plain etcd whose deletions are slow. */
+function onEtcd() {
+  const t = rig('optimistic');
+  const deletions: unknown[] = [];
+  const store = t.cluster.open((backend) => {
+    const { call } = backend;
+    return override(backend, {
+      async transact(txn, limits) {
+        if (txn.success.some(({ type }) => type === 'delete-range')) {
+          deletions.push(txn);
+          await t.sleep(50);
+        }
+        return call('transact', txn, limits);
+      },
+    });
+  });
+  return { t, store, deletions };
+}
+
+it('does not mistake its own withdrawn request for a holder', async () => {
+  const { t, store } = onEtcd();
+  await t.within(1_000, store.acquire(['a', 'b'], isFree));
+});
+
+it('requests each lock once when it knows that it is on plain etcd', async () => {
+  const { t, store, deletions } = onEtcd();
+  await t.within(100, store.get('key'));
+  await t.within(1_000, store.acquire(['a', 'b', 'c']));
+  expect(deletions).toEqual([]);
 });
