@@ -76,9 +76,11 @@ export class Applicants {
 
   /** The applications of the replicas that stay clients. */
   get clients(): Application[] {
-    return [...this.#all.values()].flatMap(({ application, admittedAs }) =>
-      application === undefined || admittedAs !== undefined ? [] : [application],
-    );
+    // Every client's verdict reads this, and `flatMap` is five times slower.
+    const clients: Application[] = [];
+    for (const { application, admittedAs } of this.#all.values())
+      if (application !== undefined && admittedAs === undefined) clients.push(application);
+    return clients;
   }
 
   /** Whether any applicant would join if it were asked to. */
