@@ -41,7 +41,7 @@ import {
 const points = { points: 1e9, duration: dayMs / 1_000 };
 const window = { windowMs: dayMs };
 
-/** These count in the same records as `limit()`, whose suite has stored its entries by then. */
+/** These share a table with the entries of `limit()`. Their own keys are not filled, so most calls meet a new one. */
 export const limits = suite({
   async quorate({ store, entry, library }) {
     const { RateLimitStore } = await entry<typeof ExpressLimit>('express-rate-limit');

@@ -38,12 +38,12 @@ export const keys = suite({
     'Keyspace.get': [(q) => q.get(any()), (r) => r.get(any())],
     'Keyspace.entry': [(q) => q.entry(any()), (r) => r.get(any())],
     'Keyspace.entries, a page': [
-      (q) => exhaust(q.entries({ limit: page })),
+      (q) => exhaust(q.entries({ prefix: 'k', limit: page })),
       (r) => r.mget(some()),
       page,
     ],
     'Keyspace.entries, all': [
-      (q) => exhaust(q.entries()),
+      (q) => exhaust(q.entries({ prefix: 'k' })),
       (r) => scan(r, 'k*', (keys) => r.mget(keys)),
       'all',
     ],
@@ -80,7 +80,7 @@ export const keys = suite({
       (r) => r.mset(some().flatMap((key) => [key, value])),
       page,
     ],
-    'Transaction.delete, a page': [
+    'Transaction.delete, a page of absent keys': [
       (q) => q.transaction((txn) => each(many(fresh), (key) => txn.delete(key))),
       (r) => r.del(many(fresh)),
       page,
@@ -137,8 +137,10 @@ export const coordination = suite({
     };
   },
   fill: [
-    ({ store }, keys) => each(keys, (key) => store.limit(key, rate)),
-    ({ limiter }, keys) => each(keys, (key) => limiter.consume(key)),
+    ({ store }, keys) =>
+      each(keys, (key) => Promise.all([store.limit(key, rate), store.counter(key).set(1)])),
+    ({ redis, limiter }, keys) =>
+      each(keys, (key) => Promise.all([limiter.consume(key), redis.set(`n/${key}`, 1)])),
   ],
   rows: {
     'Store.limit': [(q) => q.store.limit(any(), rate), (r) => r.limiter.consume(any())],

@@ -55,7 +55,7 @@ export const backlog = suite({
       page,
     ],
     'Queue.failed, none': [(q) => exhaust(q.queue.failed()), (r) => r.getFailed()],
-    'Queue.outputSoFar': [(q) => q.queue.outputSoFar(any()), (r) => r.getJobLogs(any())],
+    'Queue.outputSoFar, none': [(q) => q.queue.outputSoFar(any()), (r) => r.getJobLogs(any())],
     'Queue.pause + resume': [
       withFresh(
         (q) => q.queue.pause(),
