@@ -138,9 +138,10 @@ export function codeOfText(message: string): ErrorCode | undefined {
 
 const codesByText: ReadonlyMap<string, ErrorCode> = new Map<string, ErrorCode>([
   ['etcdserver: no leader', 'no-leader'],
-  ...(Object.keys(statusNames) as EtcdCode[]).map(
-    (code) => [texts[code] ?? `etcdserver: ${etcdErrorCodes[code].meaning}`, code] as const,
-  ),
+  // This one borrows the message of `compacted`, which callers must recognize.
+  ...(Object.keys(statusNames) as EtcdCode[])
+    .filter((code) => code !== 'negative-watch-revision')
+    .map((code) => [texts[code] ?? `etcdserver: ${etcdErrorCodes[code].meaning}`, code] as const),
 ]);
 
 function isEtcdCode(code: ErrorCode): code is EtcdCode {
