@@ -5,7 +5,7 @@ import { NextRequests } from './adapters/next/next-requests.ts';
 import { wrapServer } from './adapters/next/next-server.ts';
 import { SharedTags, type SharedTagsInit } from './adapters/next/shared-tags.ts';
 import { type NamesOf, readOptions, wrongValue } from './base/known-options.ts';
-import { peerPackage } from './platform/application-package.ts';
+import { peerPackage, peerText } from './platform/application-package.ts';
 import { ForeignServer } from './platform/http/foreign-server.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
@@ -74,6 +74,7 @@ export function cacheHandler(
     throw wrongValue('the argument of cacheHandler()', open, 'a function that returns the store');
   const next = nextModules(peerPackage);
   const { NEXT_PHASE, __NEXT_DEV_SERVER } = process.env;
-  if (NEXT_PHASE === 'phase-production-build' || __NEXT_DEV_SERVER) return unsharedHandler(next);
-  return share(next, open, readLeases);
+  const isBuild = NEXT_PHASE === 'phase-production-build';
+  if (isBuild) next.checkSources(peerText);
+  return isBuild || __NEXT_DEV_SERVER ? unsharedHandler(next) : share(next, open, readLeases);
 }

@@ -189,6 +189,17 @@ describe("a request's 'use cache' call", () => {
     },
   );
 
+  test("catches up its own handler in a request that another handler's calls belong to", async () => {
+    const { a, b, store, added } = replicas();
+    const [other, release] = [added(), holdWatches(store)];
+    await Promise.all([a.load('function'), other.refresh()]);
+    const work = { completedCacheInvocations: requestOn(other).completed };
+    await b.revalidate(['tag']);
+    const found = a.next.workAsyncStorage.run(work, () => a.found('function'));
+    await delay(20).then(release);
+    expect(await found).toBe('miss');
+  });
+
   test('is not kept for the rest of the request, unless it is private', async () => {
     const { a } = replicas();
     await a.refresh();

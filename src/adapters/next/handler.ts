@@ -122,13 +122,13 @@ function functionHandler(next: NextModules, tags: SharedTags, bytesMax: () => nu
       return run(work, ...rest);
     };
   });
-  const requestCalls = (): RequestCalls | undefined => {
-    const calls = storage.getStore()?.completedCacheInvocations;
-    return calls instanceof RequestCalls ? calls : undefined;
-  };
   return {
     async get(key: string, softTags: readonly string[]): Promise<FunctionEntry | undefined> {
-      await (requestCalls()?.lead(key) ?? tags.refresh());
+      const found = storage.getStore()?.completedCacheInvocations;
+      const calls = found instanceof RequestCalls ? found : undefined;
+      calls?.lead(key);
+      // With a `cacheHandler()` for each of Next's options, the calls may belong to another one.
+      await (calls?.tags === tags ? calls : tags).refresh();
       const entry = await entries().get(key, softTags);
       if (entry === undefined) return undefined;
       const verdict = tags.times.judge([...entry.tags, ...softTags], entry.timestamp);
@@ -141,7 +141,7 @@ function functionHandler(next: NextModules, tags: SharedTags, bytesMax: () => nu
       tags.times.noteLoadEnd(entry.tags, entry.timestamp);
     },
     /** `get()` catches up. During a wait here, others could join a call whose key we don't know yet. */
-    refreshTags: async (): Promise<void> => requestCalls()?.reset(),
+    refreshTags: async (): Promise<void> => {},
     /** Tells Next that `get()` checks the path's tags. */
     getExpiration: async (): Promise<number> => Number.POSITIVE_INFINITY,
     updateTags(names: readonly string[], durations?: Durations): Promise<void> {

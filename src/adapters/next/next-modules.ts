@@ -52,7 +52,8 @@ export interface WorkStore {
 
 interface WithHandler {
   readonly incrementalCache: {
-    readonly cacheHandler: { refresh(): Promise<void>; readonly revalidated: unknown };
+    /** Ours, unless the application uses Quorate only for `'use cache'`. */
+    readonly cacheHandler: { refresh?(): Promise<void>; readonly revalidated?: unknown };
   };
 }
 
@@ -90,7 +91,22 @@ export interface NextModules {
   shareDefaultHandler(): void;
   /** The prototype. Loading it changes the process's globals, so only a process that runs it may ask. */
   server(): NextServer;
+  /** Checks what no module exports. Only the build can, because standalone output lacks these files. */
+  checkSources(textOf: (name: string) => string): void;
 }
+
+/** If Next renamed one of them, requests would silently join old loads. */
+const usedNames = {
+  'use-cache/use-cache-wrapper': [
+    'completedCacheInvocations',
+    'pendingCacheInvocations',
+    'pendingCompletion',
+  ],
+  'route-modules/route-module': ['getResponseCache'],
+  'route-modules/app-route/module': ['async handle'],
+  'load-components': ['routeModule'],
+  'next-server': ['isAppPath'],
+};
 
 const supported = 'Next.js 16.5 or a later 16';
 
@@ -102,10 +118,12 @@ export function nextModules(load: (name: string) => unknown): NextModules {
   if (version === '') throw unsupported('found none: install it');
   const [major, minor] = version.split('.').map(Number);
   if (major < 16 || (major === 16 && minor < 5)) throw unsupported(`found ${version}: upgrade it`);
+  const changed = (name: string, file: string) =>
+    unsupported(`${version} has changed ${name} in ${file}.js: upgrade Quorate`);
   const read = <Found>(file: string, name: string, isValid: (found: never) => boolean): Found => {
     const found = Object(load(`next/dist/server/${file}.js`))[name];
     if (isValid(found as never)) return found;
-    throw unsupported(`${version} has changed ${name} in ${file}.js: upgrade Quorate`);
+    throw changed(name, file);
   };
   const has = (found: unknown, ...methods: string[]): boolean =>
     methods.every((name) => typeof Object(found)[name] === 'function');
@@ -156,6 +174,12 @@ export function nextModules(load: (name: string) => unknown): NextModules {
       return read<{ prototype: NextServer }>('next-server', 'default', (found) =>
         has(Object(found).prototype, 'findPageComponents', 'close'),
       ).prototype;
+    },
+    checkSources(textOf) {
+      for (const [file, names] of Object.entries(usedNames)) {
+        const text = textOf(`next/dist/server/${file}.js`);
+        for (const name of names) if (!text.includes(name)) throw changed(name, file);
+      }
     },
   };
 }

@@ -39,7 +39,7 @@ function guardJoins(cache: ResponseCache, times: TagTimes): void {
   const renders = new RunningLoads(times);
   let { arrivals } = times;
   cache.get = async (key, render, context) => {
-    if (key) await context.incrementalCache.cacheHandler.refresh();
+    if (key) await context.incrementalCache.cacheHandler.refresh?.();
     // A read stays joinable during its render. Waiting for that would hold up a page that may be served stale.
     if (arrivals !== times.arrivals) cache.getBatcher.pending.clear();
     arrivals = times.arrivals;

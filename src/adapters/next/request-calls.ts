@@ -10,8 +10,8 @@ import type { SharedTags } from './shared-tags.ts';
 const outdated: CallResult = { entry: { pendingMetadata: { timestamp: 0, tags: [] } } };
 
 export class RequestCalls extends Map<string, Promise<CallResult>> {
+  readonly tags: SharedTags;
   readonly #work: WorkStore;
-  readonly #tags: SharedTags;
   readonly #loads: RunningLoads;
   /** Their results are read from the handler each time, or a later call could cache an expired one as its own. */
   readonly #sharedKeys = new Set<string>();
@@ -19,36 +19,33 @@ export class RequestCalls extends Map<string, Promise<CallResult>> {
 
   constructor(work: WorkStore, tags: SharedTags, loads: RunningLoads) {
     super();
+    this.tags = tags;
     this.#work = work;
-    this.#tags = tags;
     this.#loads = loads;
   }
 
   override get(key: string): Promise<CallResult> | undefined {
     if (!this.#loads.has(key)) return this.#sharedKeys.has(key) ? undefined : super.get(key);
     this.#sharedKeys.add(key);
-    this.#refreshed ??= this.#tags.refresh();
-    return this.#refreshed.then(() => this.#loads.overtakenEnded(key)).then(() => outdated);
+    const ended = this.refresh().then(() => this.#loads.overtakenEnded(key));
+    return ended.then(() => outdated);
   }
 
   /** Next is about to read the handler, for a call that others can already join. */
-  lead(handlerKey: string): Promise<void> {
+  lead(handlerKey: string): void {
     const pending = this.#work.pendingCacheInvocations ?? new Map<string, never>();
     // The handler's key can have a suffix, such as the root parameters.
     const key = pending.has(handlerKey)
       ? handlerKey
       : pending.keys().find((each) => handlerKey.startsWith(each));
-    if (key !== undefined) {
-      const ended = pending.get(key)!.then(({ entry }) => entry?.pendingCompletion);
-      this.#sharedKeys.add(key);
-      this.#loads.add(key, ended);
-    }
-    this.#refreshed ??= this.#tags.refresh();
-    return this.#refreshed;
+    if (key === undefined) return;
+    const ended = pending.get(key)!.then(({ entry }) => entry?.pendingCompletion);
+    this.#sharedKeys.add(key);
+    this.#loads.add(key, ended);
   }
 
-  /** Makes the next call catch up again. */
-  reset(): void {
-    this.#refreshed = undefined;
+  refresh(): Promise<void> {
+    this.#refreshed ??= this.tags.refresh();
+    return this.#refreshed;
   }
 }

@@ -102,6 +102,14 @@ test.each([
   await rejects(() => start({ ...intact, ...changed }), 'invalid-config', name);
 });
 
+test('the build rejects a Next.js whose source lacks a name that we use', async () => {
+  const next = nextModules(
+    (path) => Object.entries(intact).find(([end]) => path.endsWith(end))![1],
+  );
+  const check = () => next.checkSources(() => 'workStore.completedCacheInvocations');
+  await rejects(check, 'invalid-config', 'pendingCacheInvocations in use-cache/use-cache-wrapper');
+});
+
 /** A route of a server that Quorate has wrapped. */
 async function wrappedRoute(own: Partial<RouteModule>) {
   const times = new TagTimes(() => 0);
@@ -129,10 +137,11 @@ test('a request catches up before it may join the read of a page', async () => {
   const get = async (key: string) => pending.get(key) ?? 'new';
   const pages = { getBatcher: { pending }, get, revalidate: get };
   const { route, times } = await wrappedRoute({ getResponseCache: () => pages });
-  const read = (refresh: () => Promise<void>) =>
+  const read = (refresh?: () => Promise<void>) =>
     route.getResponseCache({}).get('/page', undefined, {
-      incrementalCache: { cacheHandler: { refresh, revalidated: undefined } },
+      incrementalCache: { cacheHandler: refresh ? { refresh } : {} },
     });
+  expect(await read(), "with the application's own cacheHandler").toBe('old');
   expect(await read(async () => {})).toBe('old');
   expect(await read(() => delay(1).then(() => times.note(wholeSlot(1))))).toBe('new');
 });
