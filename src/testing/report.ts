@@ -1,7 +1,7 @@
 /** Shrinks a failed run, and describes it. */
 import { replay } from '../platform/process/simulation-seed.ts';
 import { SimulationFailure } from '../sim/failure.ts';
-import type { Settings, StoreFailureReport } from './options.ts';
+import type { StoreFailureReport } from './options.ts';
 import type { Plan } from './plans.ts';
 import type { TraceEntry } from './roles.ts';
 import { Run } from './run.ts';
@@ -11,11 +11,11 @@ export { SimulationFailure } from '../sim/failure.ts';
 /** How many entries of the trace are shown before and after each fault, and at its end. */
 const shownBefore = 12;
 const shownAfter = 25;
-const fewerCalls = [1, 2, 3];
+const shrunkCallsMax = 3;
 
 export async function failureOf(failed: Run, seed: number): Promise<Error> {
   const { settings } = failed.stage;
-  const traced = await new Run(settings, await shrink(failed, settings), true).play();
+  const traced = await new Run(settings, await shrink(failed), true).play();
   const repeats = traced.finding?.rule === failed.finding!.rule;
   const { finding, stage } = repeats ? traced : failed;
   const { rule, message, cause } = finding!;
@@ -43,30 +43,23 @@ export async function failureOf(failed: Run, seed: number): Promise<Error> {
 }
 
 /** Drops each fault that the failure does not need, and then workload calls. */
-async function shrink(failed: Run, settings: Settings): Promise<Plan> {
-  let plan: Plan = { ...failed.plan, faults: failed.stage.injected };
+async function shrink(failed: Run): Promise<Plan> {
+  const { settings, injected } = failed.stage;
   const { rule } = failed.finding!;
-  const tryWith = async (changes: Partial<Plan>): Promise<boolean> => {
-    const { finding, stage } = await new Run(settings, { ...plan, ...changes }).play();
-    if (finding?.rule === rule) plan = { ...plan, ...changes, faults: stage.injected };
-    return finding?.rule === rule;
-  };
+  let plan: Plan = { ...failed.plan, faults: injected };
   // Each further run would do that I/O again.
   if (rule === 'real-io') return plan;
-  for (const fault of plan.faults)
-    await tryWith({ faults: plan.faults.filter((each) => each !== fault) });
+  const play = (changes: Partial<Plan>) => new Run(settings, { ...plan, ...changes }).play();
+  const keepIfItFails = (run: Run): void => {
+    if (run.finding?.rule === rule) plan = { ...run.plan, faults: run.stage.injected };
+  };
+  for (const fault of injected)
+    keepIfItFails(await play({ faults: plan.faults.filter((each) => each !== fault) }));
   // A check may count on the number of calls that the user has chosen.
   if (settings.calls !== undefined) return plan;
-  const faults = plan.faults;
-  for (const calls of fewerCalls) {
-    if (calls >= plan.calls) break;
-    // Nor may it fail for want of calls.
-    if (
-      faults.length > 0 &&
-      (await new Run(settings, { ...plan, calls, faults: [] }).play()).finding
-    )
-      continue;
-    if (await tryWith({ calls })) break;
+  for (let calls = 1; calls <= shrunkCallsMax && calls < plan.calls; calls++) {
+    const lacksCalls = plan.faults.length > 0 && (await play({ calls, faults: [] })).finding;
+    if (!lacksCalls) keepIfItFails(await play({ calls }));
   }
   return plan;
 }

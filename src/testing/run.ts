@@ -7,13 +7,8 @@ import type { Plan } from './plans.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import { Stage } from './stage.ts';
 
-/** Work counts as never settling after this many clock steps, or this much time, without progress. */
+/** Work counts as never settling after this many clock steps without progress. */
 const stalledStepsMax = 50_000;
-const stalledMsMax = 40 * 86_400_000;
-/** The same for a handler that no timer can wake. Its default timeout of an hour would hide that. */
-const handlerStalledMsMax = 50 * 60_000;
-/** A longer `settleMs` is cut short here if nothing is left to do, so that `check` still finds the finished items. */
-const quietMsMax = 12 * 3_600_000;
 
 export class Run {
   readonly plan: Plan;
@@ -52,15 +47,13 @@ export class Run {
   }
 
   async #settle(): Promise<void> {
-    const { settling, clock } = this.stage;
+    const { settling } = this.stage;
     for (;;) {
       await this.#waitFor(() => this.#unfinished());
       if (this.finding || settling.leftMs <= 0) return;
-      const quietLeftMs = settling.progressMs + quietMsMax - clock.monotonicMs();
-      await this.#step(Math.min(settling.leftMs, quietLeftMs > 0 ? quietLeftMs : Infinity));
-      const hasBecomeQuiet =
-        quietLeftMs > 0 && clock.monotonicMs() >= settling.progressMs + quietMsMax;
-      if (hasBecomeQuiet && !(await this.#hasWorkAhead())) return;
+      const wasQuiet = settling.quietInMs <= 0;
+      await this.#step(Math.min(settling.leftMs, wasQuiet ? Infinity : settling.quietInMs));
+      if (!wasQuiet && settling.quietInMs <= 0 && !(await this.#hasWorkAhead())) return;
     }
   }
 
@@ -68,8 +61,7 @@ export class Run {
   async #hasWorkAhead(): Promise<unknown> {
     const { stage } = this;
     const [instance] = stage.running;
-    if (instance === undefined || stage.settling.timersUntilMs > stage.clock.monotonicMs())
-      return true;
+    if (instance === undefined || stage.settling.hasTimers) return true;
     const { store } = instance;
     stage.phase = 'checking';
     const hasWork = await this.#call('the store', 'error', instance, async () => {
@@ -124,14 +116,8 @@ export class Run {
     for (let stalledSteps = 0; !this.finding; stalledSteps++) {
       const what = pending();
       if (what === false) return;
-      const { progressMs, timersUntilMs } = settling;
-      const sinceMs = Math.max(fromMs, progressMs);
-      const handlerEndMs = Math.max(sinceMs, timersUntilMs) + handlerStalledMsMax;
-      const endMs = Math.min(
-        sinceMs + stalledMsMax,
-        this.#jobs.length > 0 ? handlerEndMs : Infinity,
-      );
-      const leftMs = endMs - clock.monotonicMs();
+      const { progressMs } = settling;
+      const leftMs = settling.stalledInMs(fromMs, this.#jobs.length > 0);
       if (leftMs <= 0 || stalledSteps > stalledStepsMax) {
         const text = `${what} never settles: it waits for something that does not happen, or for real I/O`;
         return findings.report('never-settles', text);

@@ -8,18 +8,24 @@ import type { Clock } from '../ports/clock.ts';
 const secondsMax = { queue: 100, other: 5 };
 /** How long the end may wait for a moment at which no call is on its way. */
 const gapWaitMs = 1_000;
+/** Work counts as never settling after this much time without progress. */
+const stalledMsMax = 40 * 86_400_000;
+/** The same for a handler that no timer can wake. Its default timeout of an hour would hide that. */
+const handlerStalledMsMax = 50 * 60_000;
+/** A longer `settleMs` is cut short here if nothing is left to do, so that `check` still finds the finished items. */
+const quietMsMax = 12 * 3_600_000;
 
 export class Settling {
   /** When the run last made progress, or will have. */
   progressMs = 0;
-  /** When the latest timer of the application or a fake is due. */
-  timersUntilMs = 0;
   /** The names that no longer count. */
   readonly recurring = new Set<string>();
   readonly #clock: Clock;
   readonly #settleMs: number;
   readonly #seen = new Map<string, { seconds: number; lastMs: number }>();
   #travelsUntilMs = 0;
+  /** When the latest timer of the application or a fake is due. */
+  #timersUntilMs = 0;
 
   constructor(clock: Clock, settleMs: number) {
     this.#clock = clock;
@@ -31,6 +37,23 @@ export class Settling {
     const restMs = this.progressMs + this.#settleMs;
     const gapMs = Math.min(this.#travelsUntilMs, restMs + gapWaitMs);
     return Math.max(restMs, gapMs) - this.#clock.monotonicMs();
+  }
+
+  /** The time until the run has been idle for so long that it may end before `settleMs`. */
+  get quietInMs(): number {
+    return this.progressMs + quietMsMax - this.#clock.monotonicMs();
+  }
+
+  get hasTimers(): boolean {
+    return this.#timersUntilMs > this.#clock.monotonicMs();
+  }
+
+  /** The time until a wait that began at `fromMs` counts as never settling. */
+  stalledInMs(fromMs: number, isHandler: boolean): number {
+    const sinceMs = Math.max(fromMs, this.progressMs);
+    const handlerEndMs = Math.max(sinceMs, this.#timersUntilMs) + handlerStalledMsMax;
+    const endMs = Math.min(sinceMs + stalledMsMax, isHandler ? handlerEndMs : Infinity);
+    return endMs - this.#clock.monotonicMs();
   }
 
   noteCall(name: string): void {
@@ -45,7 +68,7 @@ export class Settling {
   }
 
   noteTimer(delayMs: number): void {
-    this.timersUntilMs = Math.max(this.timersUntilMs, this.#clock.monotonicMs() + delayMs);
+    this.#timersUntilMs = Math.max(this.#timersUntilMs, this.#clock.monotonicMs() + delayMs);
   }
 
   noteTravel(delayMs: number): void {
