@@ -1,5 +1,5 @@
 /** With default settings, `simulateStore()` finds each planted bug, and passes each corrected program. */
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import {
   type SimulationFailure,
   type StoreFailureReport,
@@ -8,22 +8,32 @@ import {
 import { sized } from '../../soak/sized.ts';
 import { plantedBugs } from './planted-bugs.ts';
 
-const size = sized({ short: { instances: 2, calls: 2 }, full: { seeds: 3 } });
+const bugs = Object.entries(plantedBugs);
 
-describe.each(Object.entries(plantedBugs))('%s', (_, [program, faults]) => {
-  it('is found, with the fewest faults', async () => {
-    const failure = await simulateStore(program(false)).catch((error) => error);
-    const { report } = failure as SimulationFailure<StoreFailureReport>;
-    expect(report).toMatchObject({
-      seed: 1,
-      rule: 'check',
-      faults: faults.map((kind) => ({ kind })),
-    });
+it.each(bugs)('finds %s, with the fewest faults', async (_, [program, faults]) => {
+  const failure = await simulateStore(program(false)).catch((error) => error);
+  const { report } = failure as SimulationFailure<StoreFailureReport>;
+  expect(report).toMatchObject({
+    seed: 1,
+    rule: 'check',
+    faults: faults.map((kind) => ({ kind })),
   });
+});
 
-  it('passes once it is corrected', async () => {
+/** Once corrected, it is the same program as the charge with a key. */
+const duplicate = 'a confirmation without flush()';
+const runSmall = [
+  'a holder that ignores the loss of its lock',
+  'work that a handler does not await',
+];
+
+it.each(bugs.filter(([name]) => name !== duplicate))(
+  'passes the correction of %s',
+  async (name, [program]) => {
+    const short = runSmall.includes(name) ? { instances: 2, calls: 2 } : {};
+    const size = sized<object>({ short, full: { seeds: 3 } });
     const summary = await simulateStore({ ...program(true), ...size });
     expect(Object.keys(summary.faults)).toHaveLength(5);
     expect(summary.outcomes.confirmed).toBeGreaterThan(summary.runs);
-  });
-});
+  },
+);

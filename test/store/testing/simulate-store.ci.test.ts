@@ -40,13 +40,14 @@ const [confirmation] = plantedBugs['a confirmation without flush()'];
 
 describe('a failure', () => {
   it('names its seed, its fault and the source lines, and the seed repeats it', async () => {
-    const { text } = await reportOf(simulateStore({ ...charge(false), seed: 7, seeds: 3 }));
+    const crashing = { ...charge(false), faults: ['crash'] } as const;
+    const { text } = await reportOf(simulate({ ...crashing, seed: 7, seeds: 3 }));
     expect(text).toMatch(/^seed 7 failed: check\(\) returned false/);
     expect(text).toMatch(/outside: add\('order \d+', undefined\) test.*planted-bugs.ts:\d+/);
     expect(text).toMatch(/^> .* crash after outside: add/m);
     vi.stubEnv('QUORATE_SEED', '7');
     onTestFinished(() => void vi.unstubAllEnvs());
-    expect((await reportOf(simulateStore(charge(false)))).text).toBe(text);
+    expect((await reportOf(simulate(crashing))).text).toBe(text);
   });
 
   it("shows the line of a machine's command", async () => {
