@@ -294,7 +294,7 @@ export const errorCodes = {
   },
   'unsupported-platform': {
     retryable: false,
-    meaning: 'Native code that this feature needs cannot be loaded on this system.',
+    meaning: 'This feature needs native code that cannot be loaded, or another runtime.',
   },
   'disk-failed': { retryable: false, meaning: 'The disk reported an error on reading or writing.' },
   'disk-sync-failed': {

@@ -44,6 +44,16 @@ describe.each([
     await new RuntimeProcesses({ ...runtime, env }, project.folder).run('early-call.mjs');
   });
 
+  it('rejects simulateStore()', async () => {
+    writeFileSync(
+      join(project.folder, 'simulation.mjs'),
+      `import { simulateStore } from 'quorate/testing';
+       await simulateStore({ start() {}, workload() {} }).catch((error) => console.log(error.message));`,
+    );
+    const output = await new RuntimeProcesses(runtime, project.folder).run('simulation.mjs');
+    expect(output).toContain('run this test with Node');
+  });
+
   it('enforces each TLS option, or rejects it as unsupported', async () => {
     const output = await new RuntimeProcesses(runtime, project.folder).run(
       fileURLToPath(new URL('./programs/tls-options.mjs', import.meta.url)),

@@ -6,6 +6,7 @@ import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
+import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { watchRealIo } from './real-io.ts';
 import { type VirtualProcess, virtualProcess } from './virtual-process.ts';
@@ -121,8 +122,17 @@ function replace(object: object, name: string, handler: ProxyHandler<object>): C
 let users = 0;
 let undo: Cancel[] = [];
 
-/** The globals are replaced until the last user has called the result. */
+/**
+ * The globals are replaced until the last user has called the result.
+ * @throws QuorateError `unsupported-platform`
+ */
 export function virtualGlobals(): Cancel {
+  // They report neither real I/O nor unhandled errors in the context of a virtual process.
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions);
+  if (runtime !== undefined) {
+    const text = `cannot run simulateStore() on ${runtime}, which hides real I/O and unhandled errors from it: run this test with Node`;
+    throw new QuorateError('unsupported-platform', text);
+  }
   if (users++ === 0) {
     undo = replacements().flatMap(([object, functions]) =>
       Object.entries(functions)
