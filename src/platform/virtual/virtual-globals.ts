@@ -6,6 +6,7 @@ import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
+import { runInThisContext } from 'node:vm';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { watchRealIo } from './real-io.ts';
@@ -86,7 +87,8 @@ function replacements(): [object, Record<string, Virtual>][] {
           callback ? real : getRandomValues(owner, Buffer.alloc(size)),
       },
     ],
-    [process, { emit: uncaught }],
+    // Jest gives a test a copy of `process`, on which Node emits nothing.
+    [runInThisContext('process'), { emit: uncaught }],
   ];
 }
 
