@@ -43,6 +43,7 @@ export class Run {
     await this.#check();
     for (const instance of [...stage.instances]) instance.kill();
     await stage.clock.settle();
+    for (const cleanup of stage.cleanups) cleanup();
     return this;
   }
 

@@ -12,19 +12,22 @@ export interface ProcessHost {
   readonly random: SeededRandom;
   readonly findings: Findings;
   readonly settling: Settling;
+  readonly cleanups: Cancel[];
 }
 
 export class SimulatedProcess implements VirtualProcess {
   readonly name: string;
   readonly clock: Clock;
   readonly random: SeededRandom;
+  readonly cleanups: Cancel[];
   readonly #findings: Findings;
   readonly #settling: Settling;
 
-  constructor(name: string, { clock, random, findings, settling }: ProcessHost) {
+  constructor(name: string, { clock, random, findings, settling, cleanups }: ProcessHost) {
     this.name = name;
     this.clock = clock;
     this.random = random.fork();
+    this.cleanups = cleanups;
     this.#findings = findings;
     this.#settling = settling;
   }

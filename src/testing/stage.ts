@@ -3,6 +3,7 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import { nextTurn } from '../platform/process/next-turn.ts';
 import { brief } from '../platform/virtual/source-line.ts';
 import { virtualProcess } from '../platform/virtual/virtual-process.ts';
+import type { Cancel } from '../ports/callbacks.ts';
 import { type Logger, silentLogger } from '../ports/logger.ts';
 import { ManualClock } from '../store/backends/manual-clock.ts';
 import { MemoryBucket } from '../store/backends/memory-bucket.ts';
@@ -33,6 +34,7 @@ export class Stage implements Host {
   /** Those that are not dead. */
   readonly instances = new Set<Instance>();
   readonly latencyMsMax: number;
+  readonly cleanups: Cancel[] = [];
   readonly calls: Call[] = [];
   readonly injected: Fault[] = [];
   readonly trace: TraceEntry[] | undefined;

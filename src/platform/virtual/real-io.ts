@@ -25,16 +25,12 @@ const kinds: Readonly<Record<string, string>> = {
 const fetches = 'undici:request:create';
 
 export function watchRealIo(): Cancel {
-  const adopted: NodeTimer[] = [];
   const init = (_id: number, type: string, _trigger: number, resource: object): void => {
     const owner = virtualProcess.getStore();
     if (owner === undefined) return;
     if (Object.hasOwn(kinds, type)) owner.onRealIo(kinds[type]!);
     // The application took its `setTimeout` before the simulation began. A test runner does so on purpose.
-    else if (type === 'Timeout' && isCalledByApplication()) {
-      adopted.push(resource as NodeTimer);
-      adopt(owner, resource as NodeTimer);
-    }
+    else if (type === 'Timeout' && isCalledByApplication()) adopt(owner, resource as NodeTimer);
   };
   const onFetch = (): void => virtualProcess.getStore()?.onRealIo('the network');
   const hook = createHook({ init, trackPromises: false }).enable();
@@ -42,6 +38,5 @@ export function watchRealIo(): Cancel {
   return () => {
     hook.disable();
     unsubscribe(fetches, onFetch);
-    for (const timer of adopted) timer.close();
   };
 }

@@ -8,6 +8,8 @@ export interface VirtualProcess {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly random: Random;
   setTimer(delayMs: number, callback: () => void): Cancel;
+  /** Called when its run ends. Whatever still refers to the process then would keep the whole run in memory. */
+  readonly cleanups: Cancel[];
   /** Gets an uncaught exception or unhandled rejection, which Node and the test runner then don't see. */
   onUncaught(error: unknown): void;
   /** Called on the stack that starts the I/O. */

@@ -9,6 +9,7 @@ const numbered = new Map<unknown, VirtualTimer>();
 let lastNumber = 0;
 
 export class VirtualTimer {
+  readonly #owner: VirtualProcess;
   readonly #start: () => Cancel;
   #cancel: Cancel;
   #number: number | undefined;
@@ -18,9 +19,9 @@ export class VirtualTimer {
     const delayMs = Number(given) >= 1 && Number(given) <= timerDelayMsMax ? Number(given) : 1;
     const fire = bindContext(() => {
       if (repeats) this.refresh();
-      else numbered.delete(this.#number);
       callback();
     });
+    this.#owner = owner;
     this.#start = () => owner.setTimer(delayMs, fire);
     this.#cancel = this.#start();
   }
@@ -37,7 +38,6 @@ export class VirtualTimer {
   }
 
   close(): this {
-    numbered.delete(this.#number);
     this.#cancel();
     return this;
   }
@@ -63,6 +63,7 @@ export class VirtualTimer {
   [Symbol.toPrimitive](): number {
     this.#number ??= --lastNumber;
     numbered.set(this.#number, this);
+    this.#owner.cleanups.push(() => numbered.delete(this.#number));
     return this.#number;
   }
 }
@@ -121,4 +122,5 @@ export function adopt(owner: VirtualProcess, real: NodeTimer): void {
   const timer = new VirtualTimer(owner, fire, real._idleTimeout, real._repeat !== null);
   real._idleTimeout = timerDelayMsMax;
   queueMicrotask(() => real.unref());
+  owner.cleanups.push(() => real.close());
 }

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { queryObjects } from 'node:v8';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Refusal, type Store } from '../../../src/store.ts';
 import {
@@ -142,6 +143,26 @@ describe('time and randomness', () => {
     expect(Date.now() - startedMs).toBeLessThan(3_600_000);
     await failing;
     expect(globals()).toEqual(before);
+  });
+
+  it.each<[string, (callback: () => void, delayMs: number) => unknown]>([
+    ['that was converted to a number', (...args) => Number(setInterval(...args))],
+    ['of a function from before the simulation', setInterval],
+  ])('a timer %s does not keep its run in memory', async (_, repeat) => {
+    class Marker {}
+    let [starts, alive] = [0, 0];
+    await simulate({
+      start() {
+        const marker = new Marker();
+        repeat(() => marker, 1e8);
+        return ++starts;
+      },
+      check({ app }) {
+        if (app === 7) alive = queryObjects(Marker, { format: 'count' });
+      },
+    });
+    expect(alive).toBeGreaterThan(0);
+    expect(alive).toBeLessThan(4);
   });
 
   it('need no real timers', async () => {
