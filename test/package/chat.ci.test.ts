@@ -178,14 +178,17 @@ test('under simulateStore(), each answer is complete and paid once', () => {
         return 'ada:' + call;
       },
       async check({ app, outcomes }) {
-        const ids = outcomes.flatMap(({ value }) => value ?? []);
+        // An unknown attempt may have been accepted, even if its repeat was refused for lack of credits.
+        const ids = new Set();
+        for (const { state, call } of outcomes)
+          if (state === 'confirmed' || (state === 'unknown' && (await app.store.queue('answers').get('ada:' + call)))) ids.add('ada:' + call);
         for (const id of ids) {
           const { chunks } = await app.store.queue('answers').outputSoFar(id);
           if (chunks.map(({ value }) => value.text).join('') !== '1 2 3') return JSON.stringify(chunks);
         }
         const { body } = await app.routes.request('/credits', { headers: { cookie: 'user=ada' } });
         for await (const part of body.pipeThrough(new TextDecoderStream()))
-          if (part.startsWith('data')) return part.trim() === 'data: ' + (1000 - 3 * ids.length) || part;
+          if (part.startsWith('data')) return part.trim() === 'data: ' + (1000 - 3 * ids.size) || part;
       },
     });
     console.log('passed', Object.keys(faults).length, 'kinds');`);
