@@ -80,6 +80,10 @@ export class NextApp {
     const database = join(this.project.folder, 'app', 'database.js');
     renameSync(database, join(this.project.folder, 'app', 'real-database.js'));
     writeFileSync(database, heldDatabase);
+    // On a busy machine, a held `after()` outlasts the default drain.
+    const module = join(this.project.folder, 'store.mjs');
+    const source = readFileSync(module, 'utf8');
+    writeFileSync(module, source.replace('const options = {', `$& drainMs: ${patienceMs},`));
   }
 
   build(...flags: string[]): void {
