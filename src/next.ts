@@ -50,7 +50,7 @@ function share(next: NextModules, open: SharedTagsInit['open'], readLeases: bool
     detached: AsyncLocalStorage.snapshot(),
   });
   tags.onStart(() => {
-    wrapServer(next.server(), tags.times, beforeExit);
+    wrapServer(next.server(), tags.times, clock, beforeExit);
     // Next's interface for hosting platforms. It replaces the wait in Next's `close()`.
     const context = Symbol.for('@next/request-context');
     if (!(context in globalThis)) Reflect.set(globalThis, context, { get: () => requests });

@@ -59,6 +59,7 @@ interface WithHandler {
 
 export interface ResponseCache {
   readonly getBatcher: { readonly pending: Map<string, unknown> };
+  readonly revalidateBatcher: { readonly pending: Map<string, unknown> };
   get(key: string | null, render: unknown, context: WithHandler): Promise<unknown>;
   revalidate(key: string, ...rest: unknown[]): Promise<unknown>;
 }
@@ -169,7 +170,8 @@ export function nextModules(load: (name: string) => unknown): NextModules {
     server() {
       read('response-cache/index', 'default', (found) => {
         const cache = made(found, { route: 'image' });
-        return has(cache, 'get', 'revalidate') && cache.getBatcher?.pending instanceof Map;
+        const tables = [cache.getBatcher?.pending, cache.revalidateBatcher?.pending];
+        return has(cache, 'get', 'revalidate') && tables.every((each) => each instanceof Map);
       });
       return read<{ prototype: NextServer }>('next-server', 'default', (found) =>
         has(Object(found).prototype, 'findPageComponents', 'close'),

@@ -1,12 +1,18 @@
 /** What no handler can do, and so is wrapped around Next's server: its pages' joins, a route's response, and its exit. */
+import type { Clock } from '../../ports/clock.ts';
+import { waitAtMost } from '../../ports/sleep.ts';
 import type { NextServer, ResponseCache, RouteModule } from './next-modules.ts';
 import { RunningLoads } from './running-loads.ts';
 import type { TagTimes } from './tag-times.ts';
+
+/** Otherwise a refresh that hangs would hold up its page for ever, once the old entry has expired. */
+const joinableMs = 5_000;
 
 /** @param prototype of Next's server. @param beforeExit delays the end of its `close()` */
 export function wrapServer(
   prototype: NextServer,
   times: TagTimes,
+  clock: Pick<Clock, 'after'>,
   beforeExit: () => Promise<void>,
 ): void {
   const { findPageComponents, close } = prototype;
@@ -21,7 +27,7 @@ export function wrapServer(
     const { getResponseCache } = route;
     route.getResponseCache = (request) => {
       const cache = getResponseCache.call(route, request);
-      if (isNew(cache)) guardJoins(cache, times);
+      if (isNew(cache)) guardJoins(cache, times, clock);
       return cache;
     };
     awaitRevalidations(route);
@@ -34,7 +40,7 @@ export function wrapServer(
 }
 
 /** Requests for a page share a read of the cache, and also the render that may follow it. */
-function guardJoins(cache: ResponseCache, times: TagTimes): void {
+function guardJoins(cache: ResponseCache, times: TagTimes, clock: Pick<Clock, 'after'>): void {
   const { get, revalidate } = cache;
   const renders = new RunningLoads(times);
   let { arrivals } = times;
@@ -48,7 +54,10 @@ function guardJoins(cache: ResponseCache, times: TagTimes): void {
   cache.revalidate = async (key, ...rest) => {
     await renders.overtakenEnded(key);
     const rendered = revalidate.call(cache, key, ...rest);
-    renders.add(key, rendered);
+    const { pending } = cache.revalidateBatcher;
+    const joinable = pending.get(key);
+    const withdraw = () => pending.get(key) === joinable && pending.delete(key);
+    renders.add(key, waitAtMost(clock, joinableMs, rendered).then(withdraw));
     return rendered;
   };
 }

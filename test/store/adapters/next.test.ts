@@ -19,6 +19,7 @@ import { cacheHandler, withQuorate } from '../../../src/next.ts';
 import { ForeignServer } from '../../../src/platform/http/foreign-server.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { keyBytes } from '../../../src/store/backends/key-layout.ts';
+import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { memoryStore } from '../../../src/store.ts';
 import { rejects } from '../support/rig.ts';
 
@@ -71,6 +72,7 @@ const intact = {
   'response-cache/index.js': {
     default: class {
       getBatcher = { pending: new Map() };
+      revalidateBatcher = { pending: new Map() };
       get() {}
       revalidate() {}
     },
@@ -112,14 +114,15 @@ test('the build rejects a Next.js whose source lacks a name that we use', async 
 
 /** A route of a server that Quorate has wrapped. */
 async function wrappedRoute(own: Partial<RouteModule>) {
+  const clock = new ManualClock(0);
   const times = new TagTimes(() => 0);
   const server: NextServer = {
     findPageComponents: async () => ({ components: { routeModule: own as RouteModule } }),
     close: async () => {},
   };
-  wrapServer(server, times, async () => {});
+  wrapServer(server, times, clock, async () => {});
   await server.findPageComponents({ isAppPath: true });
-  return { route: own as RouteModule, times };
+  return { route: own as RouteModule, times, clock };
 }
 
 test("a route handler's response waits for its revalidations", async () => {
@@ -135,7 +138,7 @@ test("a route handler's response waits for its revalidations", async () => {
 test('a request catches up before it may join the read of a page', async () => {
   const pending = new Map([['/page', 'old']]);
   const get = async (key: string) => pending.get(key) ?? 'new';
-  const pages = { getBatcher: { pending }, get, revalidate: get };
+  const pages = { getBatcher: { pending }, revalidateBatcher: { pending }, get, revalidate: get };
   const { route, times } = await wrappedRoute({ getResponseCache: () => pages });
   const read = (refresh?: () => Promise<void>) =>
     route.getResponseCache({}).get('/page', undefined, {
@@ -144,6 +147,25 @@ test('a request catches up before it may join the read of a page', async () => {
   expect(await read(), "with the application's own cacheHandler").toBe('old');
   expect(await read(async () => {})).toBe('old');
   expect(await read(() => delay(1).then(() => times.note(wholeSlot(1))))).toBe('new');
+});
+
+test('requests wait for an overtaken render, but share a new one if it hangs', async () => {
+  const pending = new Map<string, Promise<unknown>>();
+  const revalidate = (key: string, render: unknown) =>
+    pending.getOrInsertComputed(key, render as () => Promise<unknown>);
+  const pages = { getBatcher: { pending }, revalidateBatcher: { pending }, revalidate };
+  const { route, times, clock } = await wrappedRoute({
+    getResponseCache: () => ({ ...pages, get: revalidate }),
+  });
+  const cache = route.getResponseCache({});
+  void cache.revalidate('/page', () => new Promise(() => {}));
+  await delay(1);
+  times.note(wholeSlot(1));
+  const later = Promise.all([1, 2].map((id) => cache.revalidate('/page', () => delay(1, id))));
+  await clock.advance(4_999);
+  expect(await Promise.race([later, delay(5, 'waits')])).toBe('waits');
+  await clock.advance(1);
+  expect(await later).toEqual([1, 1]);
 });
 
 test('a tag that leaves the table still expires what is older, and only that', () => {
