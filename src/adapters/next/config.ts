@@ -1,9 +1,11 @@
 /** The options of `next.config` that Quorate needs. Each fails late or silently if it is forgotten. */
 import { wrongValue } from '../../base/known-options.ts';
+import { defaultExportOf } from '../../platform/application-package.ts';
 
 interface NextConfig {
   readonly cacheHandler?: string;
   readonly cacheHandlers?: Readonly<Record<string, string>>;
+  readonly compiler?: { readonly runAfterProductionCompile?: (build: object) => unknown };
   readonly serverExternalPackages?: readonly string[];
   readonly outputFileTracingIncludes?: Readonly<Record<string, readonly string[]>>;
 }
@@ -36,7 +38,23 @@ export function withQuorate<Config extends object>(config: Config, module: strin
     ...config,
     // Next loads these before a request's `cacheHandler`, and the module makes it the default one.
     cacheHandlers: { ...cacheHandlers, default: module, remote: module },
+    compiler: {
+      ...given.compiler,
+      async runAfterProductionCompile(build: object) {
+        await checkExport(module);
+        await given.compiler?.runAfterProductionCompile?.(build);
+      },
+    },
     serverExternalPackages: [...new Set(given.serverExternalPackages).add('quorate')],
     outputFileTracingIncludes: { ...includes, '/**': [...(includes['/**'] ?? []), ...untraced] },
   };
+}
+
+/** Next accepts any export, and its replicas would then silently keep their revalidations to themselves. */
+async function checkExport(module: string): Promise<void> {
+  // Next sets it only a little later, and `cacheHandler()` needs it to open no store.
+  process.env.NEXT_PHASE = 'phase-production-build';
+  const found = await defaultExportOf(module);
+  if (typeof found !== 'function' || !('updateTags' in found))
+    throw wrongValue(`the default export of ${module}`, found, 'the result of cacheHandler()');
 }

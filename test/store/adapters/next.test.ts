@@ -1,8 +1,11 @@
 /** The parts of `quorate/next` that need no Next.js. test/package/next-handlers.ci.test.ts has the others. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import {
@@ -29,12 +32,14 @@ test("withQuorate() sets every handler, and keeps the application's options", ()
   const given = {
     output: 'standalone',
     cacheHandlers: { own: '/own.js' },
+    compiler: { removeConsole: true },
     serverExternalPackages: ['pg'],
     outputFileTracingIncludes: { '/**': ['./fonts/*'], '/a': ['./a'] },
   };
   expect(withQuorate(given, module)).toEqual({
     output: 'standalone',
     cacheHandlers: { own: '/own.js', default: module, remote: module },
+    compiler: { removeConsole: true, runAfterProductionCompile: expect.any(Function) },
     serverExternalPackages: ['pg', 'quorate'],
     outputFileTracingIncludes: {
       '/**': ['./fonts/*', ...[0, 1].map(() => expect.any(String))],
@@ -54,6 +59,27 @@ test.each([
   ['install it', () => cacheHandler(memoryStore)],
 ])('a wrong setup throws, and says "%s"', async (advice, call) => {
   await rejects(call, 'invalid-config', advice);
+});
+
+test("the build checks the module's export, and runs the application's own hook", async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-next-'));
+  vi.stubEnv('NEXT_PHASE', undefined);
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    rmSync(folder, { recursive: true });
+  });
+  const compiler = { runAfterProductionCompile: vi.fn() };
+  const build = (name: string, source: string) => {
+    const file = join(folder, `${name}.mjs`);
+    writeFileSync(file, source);
+    return withQuorate({ compiler }, file).compiler.runAfterProductionCompile(name);
+  };
+  const advice = 'the result of cacheHandler()';
+  await rejects(() => build('none', 'export function store() {}'), 'invalid-config', advice);
+  await rejects(() => build('store', 'export default function () {}'), 'invalid-config', advice);
+  await build('handler', 'export default class { static updateTags() {} }');
+  expect(compiler.runAfterProductionCompile.mock.calls).toEqual([['handler']]);
+  expect(process.env.NEXT_PHASE).toBe('phase-production-build');
 });
 
 const registered = Symbol.for('@next/cache-handlers');
