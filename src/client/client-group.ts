@@ -7,9 +7,9 @@ import { checkBytes, readOptions } from '../base/known-options.ts';
 import type { SessionMark } from '../engine/group/envelope.ts';
 import type { Machine, Outcome } from '../engine/group/machine.ts';
 import { decodeOutcome } from '../engine/group/outcome-codec.ts';
-import { callsFor, encodeCommand, encodeQuery, givenDigestOf } from '../machine/call-wire.ts';
+import { callsFor, encodeCommand, encodeQuery, retryFactsOf } from '../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../machine/calls.ts';
-import { withGivenDigest } from '../machine/command-wire.ts';
+import { withRetryFacts } from '../machine/command-wire.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
 import { decodeOutcome as decodeTypedOutcome } from '../machine/outcome-wire.ts';
 import { type ProposeOptions, proposeOptionNames } from '../member/groups/group.ts';
@@ -162,11 +162,11 @@ export class TypedClientGroup<Definition extends AnyDefinition> extends ClientGr
     super(name, host, { decodeOutcome: decodeTypedOutcome });
     this.commands = callsFor(definition.commands.keys(), async (command, input, given) => {
       const options = given as ClientProposeOptions | undefined;
-      const digest = givenDigestOf(definition, command, input, options);
+      const retry = retryFactsOf(definition, command, input, options);
       const encoded = await encodeCommand(definition, command, input);
-      if (digest === undefined) return this.propose(encoded, options);
-      return this.propose(withGivenDigest(encoded, digest), options).catch((error: unknown) => {
-        // Members reject a digest until all of them can read it, and compare no inputs until then.
+      if (retry === undefined) return this.propose(encoded, options);
+      return this.propose(withRetryFacts(encoded, retry), options).catch((error: unknown) => {
+        // Members reject the mark until all of them can read it, and compare no inputs until then.
         if (!(error instanceof QuorateError) || error.code !== 'unknown-command') throw error;
         return this.propose(encoded, options);
       });

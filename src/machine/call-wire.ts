@@ -4,7 +4,7 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
-import { encodeEntry } from './command-wire.ts';
+import { encodeEntry, type RetryFacts } from './command-wire.ts';
 import { inputDigest } from './input-digest.ts';
 import type { DefinitionFacts } from './shape.ts';
 import { checked } from './standard-schema.ts';
@@ -28,15 +28,17 @@ export function encodeCommand(
   return value instanceof Promise ? value.then(encoded) : encoded(value);
 }
 
-/** The digest that a command's entry needs if the caller may repeat it, and a schema converts its input. */
-export function givenDigestOf(
+/** What a command's entry needs if the caller may repeat it. */
+export function retryFactsOf(
   { commands }: Pick<DefinitionFacts, 'commands'>,
   name: string,
   input: unknown,
   options: { readonly idempotencyKey?: unknown; readonly session?: unknown } | undefined,
-): number | undefined {
+): RetryFacts | undefined {
   if ((options?.idempotencyKey ?? options?.session) === undefined) return undefined;
-  return commands.get(name)?.schema === undefined ? undefined : inputDigest('', input);
+  const isKey = (options?.session ?? undefined) === undefined;
+  const givenDigest = (commands.get(name)?.schema && inputDigest('', input)) ?? 0;
+  return isKey || givenDigest !== 0 ? { isKey, givenDigest } : undefined;
 }
 
 /**

@@ -5,7 +5,7 @@
  *     kind byte 2 · member · version                             announces a supported version
  *     kind byte 3 · version                                      activates a version
  *     kind byte 4 · version                                      the same, keeping plain values
- *     digest mark · digest of the caller's input · command      since `strict-groups`
+ *     retry mark · is a key · input's digest · command           since `strict-groups`
  *
  * Plain values are the state fields that are not collections. Kind 3 resets them to their initial
  * value. It is written for a machine with `prefill: false`, and while a member may not know kind 4.
@@ -20,7 +20,15 @@ const ACTIVATE = 3;
 const ACTIVATE_KEEPING = 4;
 
 /** Release 0.8 reads this as a command that no version has, so it never logs what follows. */
-const digestMark = { version: 2 ** 48, needs: 0, name: '\0digest' } as const;
+const retryMark = { version: 2 ** 48, needs: 0, name: '\0retry' } as const;
+
+/** What tells a call's retry from another call. */
+export interface RetryFacts {
+  /** An idempotency key belongs to one command. A session's number identifies a call of any. */
+  readonly isKey: boolean;
+  /** The digest of the input before its schema converted it; 0 without a schema. */
+  readonly givenDigest: number;
+}
 
 /** Identifies the command in an entry. */
 export interface CommandHead {
@@ -29,8 +37,7 @@ export interface CommandHead {
   /** The oldest version that has this command in this form. */
   readonly needs: number;
   readonly name: string;
-  /** The digest of the input before its schema converted it. */
-  readonly givenDigest?: number | undefined;
+  readonly retry?: RetryFacts | undefined;
 }
 
 /** An entry of a typed machine. */
@@ -64,10 +71,10 @@ export function encodeEntry(entry: TypedEntry): Uint8Array {
   }
 }
 
-export function withGivenDigest(command: Uint8Array, digest: number): Uint8Array {
-  const { version, needs, name } = digestMark;
+export function withRetryFacts(command: Uint8Array, facts: RetryFacts): Uint8Array {
+  const { version, needs, name } = retryMark;
   writer.clear().byte(COMMAND).number(version).number(needs).text(name);
-  return writer.number(digest).raw(command).take();
+  return writer.byte(Number(facts.isKey)).number(facts.givenDigest).raw(command).take();
 }
 
 /** @throws QuorateError `malformed-message` */
@@ -91,17 +98,17 @@ function readHead(reader: ValueReader): CommandHead {
     name: reader.text(),
   });
   const head = readFields();
-  if (head.version !== digestMark.version || head.name !== digestMark.name) return head;
-  const givenDigest = reader.number();
-  if (reader.byte() === COMMAND) return { ...readFields(), givenDigest };
-  throw new QuorateError('malformed-message', "a machine's entry has a digest, but no command");
+  if (head.version !== retryMark.version || head.name !== retryMark.name) return head;
+  const retry = { isKey: reader.byte() === 1, givenDigest: reader.number() };
+  if (reader.byte() === COMMAND) return { ...readFields(), retry };
+  throw new QuorateError('malformed-message', "a machine's entry has a retry mark, but no command");
 }
 
 function read(reader: ValueReader): TypedEntry {
   const kind = reader.byte();
   if (kind === COMMAND) {
-    const { version, needs, name, givenDigest } = readHead(reader);
-    return { type: 'command', version, needs, name, givenDigest, input: reader.value() };
+    const { version, needs, name, retry } = readHead(reader);
+    return { type: 'command', version, needs, name, retry, input: reader.value() };
   }
   if (kind === ANNOUNCE) {
     return { type: 'announce', member: reader.number(), version: reader.number() };

@@ -12,7 +12,7 @@ import {
   Refusal,
   testCluster,
 } from '../../src/index.ts';
-import { encodeEntry } from '../../src/machine/command-wire.ts';
+import { encodeEntry, withRetryFacts } from '../../src/machine/command-wire.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { featuresBefore } from '../compat/features.ts';
 import { captureWarnings } from '../member/warnings.ts';
@@ -40,8 +40,11 @@ function replica(features: Features, definition: AnyDefinition = shop) {
     const outcome = state.apply(typed, envelope, ++index, 1);
     return outcome.ok ? outcome.value : Object(outcome.error).code;
   };
-  const call = (name: string, input?: unknown, client?: string, sequence?: number) =>
-    apply(typed.encode(name, input) as Uint8Array, client, sequence);
+  const call = (name: string, input?: unknown, client?: string, sequence?: number) => {
+    const body = typed.encode(name, input) as Uint8Array;
+    const isKey = client !== undefined && sequence === undefined;
+    return apply(isKey ? withRetryFacts(body, { isKey, givenDigest: 0 }) : body, client, sequence);
+  };
   call('evaluate', 'state.rows.set("a", { n: 1 }).set("b", { n: 2 })');
   return { state, apply, call, ask: (code: string) => typed.ask('evaluate', code) };
 }
@@ -106,8 +109,19 @@ describe('an idempotency key', () => {
       expect(call('other', undefined, 'key')).toBe(2);
       state.decode(joinBytes(chunksOf(state.encode())));
     }
-    call('echo', 1, 'key', 2);
-    expect(call('other', undefined, 'key', 2)).toBe('invalid-input');
+  });
+
+  test("is unlike a session's number, which no second command may use", async () => {
+    const cluster = await testCluster({ options: { logger: silentLogger } });
+    onTestFinished(() => cluster.close());
+    const { commands } = (await cluster.group('shop', shop))[0]!;
+    for (const sequence of [1, 2]) {
+      const session = { client: 'till', sequence };
+      await commands.echo('a', { session });
+      await expect(commands.other(undefined, { session })).rejects.toThrow('another command');
+    }
+    await commands.echo('a', { idempotencyKey: 'key' });
+    expect(await commands.other(undefined, { idempotencyKey: 'key' })).toBe(4);
   });
 
   test('from before the entry answers any retry', () => {

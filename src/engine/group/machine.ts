@@ -202,7 +202,7 @@ export interface Machine {
   decodeOutcome?(bytes: Uint8Array): Outcome;
   /** @internal What a session keeps for a command's encoded outcome. Default: just that. */
   answerToKeep?(command: Uint8Array, outcome: Uint8Array, context: CommandContext): Uint8Array;
-  /** @internal The outcome for a retry, or the command's name if the kept answer is another command's. */
+  /** @internal The outcome for a retry, or the command's name if another command has used its idempotency key. */
   repeat?(command: Uint8Array, answer: Uint8Array): Outcome | string;
   /**
    * Handles a remote client's query and must not modify the state. Called once a linearizable read

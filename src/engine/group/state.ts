@@ -69,7 +69,6 @@ export class GroupState {
     }
     const repeated = machine.repeat?.(body, known.answer) ?? decodeFor(machine, known.answer);
     if (typeof repeated !== 'string') return repeated;
-    if (session.sequence !== 1) return reusedSequence;
     // An idempotency key is a session of one call, and each command has its own keys.
     const own = { client: `${session.client}\0${repeated}`, sequence: 1 };
     return this.#applyOnce(machine, body, context, own);
@@ -172,14 +171,6 @@ const expired: Outcome = {
     'session-expired',
     "the session expired, so the command's original outcome is unknown; this attempt was not applied",
     { maybeApplied: true },
-  ),
-};
-
-const reusedSequence: Outcome = {
-  ok: false,
-  error: new QuorateError(
-    'invalid-input',
-    "the session's sequence number was used for another command, so this one did not run: give each call its own number",
   ),
 };
 

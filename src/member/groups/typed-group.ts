@@ -6,10 +6,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import type { Engine } from '../../engine/engine.ts';
-import { callsFor, givenDigestOf, unknown } from '../../machine/call-wire.ts';
+import { callsFor, retryFactsOf, unknown } from '../../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
 import type { Changes } from '../../machine/change-history.ts';
-import { withGivenDigest } from '../../machine/command-wire.ts';
+import { type RetryFacts, withRetryFacts } from '../../machine/command-wire.ts';
 import type { AnyDefinition } from '../../machine/definition.ts';
 import {
   asyncCommands,
@@ -127,10 +127,10 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     }
     const raising = new VersionRaising(this, init.host);
     this.#gate = new CommandGate(this, init.host);
-    init.machine.gate = ({ name, givenDigest }) =>
-      givenDigest === undefined || this.#takesDigests
+    init.machine.gate = ({ name, retry }) =>
+      retry === undefined || this.#takesRetryFacts
         ? (this.#nondeterminism(name) ?? this.#gate.refusal(name))
-        : unknown('command', `${name} with a digest`);
+        : unknown('command', `${name} with a retry mark`);
     const stopOffering = init.host.commandOffers.add(this.#gate);
     const watch = (): void => {
       raising.update();
@@ -229,19 +229,19 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     return this.runLeading(run, options);
   }
 
-  get #takesDigests(): boolean {
+  get #takesRetryFacts(): boolean {
     return this.#typedHost.engine.has('strict-groups');
   }
 
   /** Not `async`, which would cost promises of its own for each command. */
   #command(name: string, input: unknown, options: ProposeOptions = {}): Promise<unknown> {
     try {
-      const digest = givenDigestOf(this.machine.definition, name, input, options);
+      const retry = retryFactsOf(this.machine.definition, name, input, options);
       const encoded = this.machine.encode(name, input);
       const answer =
         encoded instanceof Uint8Array
-          ? this.#proposeCommand(name, encoded, options, digest)
-          : encoded.then((bytes) => this.#proposeCommand(name, bytes, options, digest));
+          ? this.#proposeCommand(name, encoded, options, retry)
+          : encoded.then((bytes) => this.#proposeCommand(name, bytes, options, retry));
       return this.machine.failedMigration === undefined ? answer : this.#explained(answer);
     } catch (error) {
       return Promise.reject(error);
@@ -252,11 +252,11 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     name: string,
     bytes: Uint8Array,
     options: ProposeOptions,
-    digest: number | undefined,
+    retry: RetryFacts | undefined,
   ): Promise<unknown> {
     const error = this.#nondeterminism(name);
     if (error !== undefined) return Promise.reject(error);
-    if (digest !== undefined && this.#takesDigests) bytes = withGivenDigest(bytes, digest);
+    if (retry !== undefined && this.#takesRetryFacts) bytes = withRetryFacts(bytes, retry);
     if (this.#gate.refusal(name) === undefined) return super.propose(bytes, options);
     // Members that start together need a moment to learn which commands the others have.
     const checked = readOptions(options, proposeOptionNames);
