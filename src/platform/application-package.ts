@@ -2,7 +2,6 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { packageRequire } from './package-require.ts';
 import { systemCode } from './system-errors.ts';
 
@@ -25,12 +24,6 @@ export function peerPackage(name: string): unknown {
 export function peerText(name: string): string {
   const file = peerRequire(name)?.resolve(name);
   return file === undefined ? '' : readFileSync(file, 'utf8');
-}
-
-/** @param file the absolute path or file URL of one of the application's modules */
-export async function defaultExportOf(file: string): Promise<unknown> {
-  const url = file.startsWith('file:') ? file : pathToFileURL(file).href;
-  return (await import(/* webpackIgnore: true */ /* turbopackIgnore: true */ url)).default;
 }
 
 /** A peer is beside Quorate, unless Quorate is linked into the project. */

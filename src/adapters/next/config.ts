@@ -1,6 +1,6 @@
 /** The options of `next.config` that Quorate needs. Each fails late or silently if it is forgotten. */
 import { wrongValue } from '../../base/known-options.ts';
-import { defaultExportOf } from '../../platform/application-package.ts';
+import { defaultExportOf } from '../../platform/default-export.ts';
 
 interface NextConfig {
   readonly cacheHandler?: string;
