@@ -9,6 +9,7 @@ import type { Instance } from './instance.ts';
 import type { WorkloadOutcome } from './options.ts';
 import { cutMs } from './plans.ts';
 import type { Stage } from './stage.ts';
+import { isBug } from './verdict.ts';
 
 type Outcome = WorkloadOutcome<unknown>;
 
@@ -16,7 +17,6 @@ const attemptsMax = 5;
 /** A repeat comes before or after the takeover of a dead instance's work. */
 const repeatDelaysMs = [50, 2_000, cutMs];
 const spreadsMs = [10, 200, 3_000];
-const bugNames = /^(TypeError|ReferenceError|AssertionError)$/;
 
 export class Clients {
   readonly outcomes: Outcome[] = [];
@@ -62,6 +62,7 @@ export class Clients {
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     const end = (outcome: Outcome, shown: unknown): void => {
       unlisten();
+      instance.requests--;
       stage.note(
         instance,
         `workload call ${call} is ${outcome.state}: ${stage.trace && brief(shown)}`,
@@ -80,14 +81,14 @@ export class Clients {
     };
     const fail = (error: unknown): void => {
       if (instance.killed.aborted) return;
-      if (Error.isError(error) && bugNames.test(error.name))
-        stage.findings.threw('error', 'workload() threw', error);
+      if (isBug(error)) stage.findings.threw('error', 'workload() threw', error);
       // Even a write that was certainly not applied may have followed one that was.
       const isDisturbed = instance.disturbedUntilMs >= startedMs && !(error instanceof Refusal);
       const isUnsure = hasCode(error, 'timeout') || (isQuorateError(error) && error.maybeApplied);
       end({ call, state: isDisturbed || isUnsure ? 'unknown' : 'rejected', error }, error);
     };
     const { app } = instance;
+    instance.requests++;
     stage.note(instance, `workload call ${call} begins`);
     instance.enter(async () => stage.settings.workload({ app, random, call })).then(confirm, fail);
     return promise;

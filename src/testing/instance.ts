@@ -15,6 +15,10 @@ import { SimulatedProcess } from './simulated-process.ts';
 const aftermathMs = 2_000;
 const restartMs = 1_000;
 const causesMax = 8;
+/** How many timers an idle instance sets before it counts as polling. */
+const idleTimersMax = 8;
+/** The fewest polls within `settleMs`. */
+const pollsMin = 6;
 
 export class Instance extends SimulatedProcess implements Caller {
   readonly stage: Host;
@@ -22,11 +26,14 @@ export class Instance extends SimulatedProcess implements Caller {
   readonly killed = new CancelController();
   state: 'starting' | 'running' | 'closing' | 'dead' = 'starting';
   app: unknown;
+  /** The workload calls that it is serving. */
+  requests = 0;
   /** Until when a fault can make its calls fail. */
   disturbedUntilMs = Number.NEGATIVE_INFINITY;
   readonly #backend: SimulatedBackend;
   readonly #delays = this.random.fork();
   #cuts = 0;
+  #idleTimers = 0;
 
   constructor(name: string, stage: Host) {
     super(name, stage);
@@ -36,7 +43,7 @@ export class Instance extends SimulatedProcess implements Caller {
     this.store = this.enter(() => new Store(backend, { instance: name, sessionTtlMs }));
     if (stage.trace === undefined) return;
     this.store.core.executor.onCall = ({ name: operation }) => {
-      const line = sourceLine();
+      const line = this.#lineOf(`store: ${operation}`);
       if (line !== undefined) backend.lines.set(operation, line);
     };
   }
@@ -65,12 +72,29 @@ export class Instance extends SimulatedProcess implements Caller {
   }
 
   override setTimer(delayMs: number, callback: () => void): Cancel {
-    const line = this.stage.trace && sourceLine();
-    return super.setTimer(delayMs, () => {
+    const line = this.#lineOf('timer');
+    return super.setTimer(this.#slowed(delayMs), () => {
       if (this.killed.aborted) return;
       this.stage.begin(this, 'timer', 'timer', line);
       if (!this.killed.aborted) callback();
     });
+  }
+
+  /** A polling loop would take most of a run's CPU time, so each further timer of an idle instance is later. */
+  #slowed(delayMs: number): number {
+    const { stage } = this;
+    if (!stage.slowsPolling || stage.isChecking || this.state !== 'running') return delayMs;
+    const isIdle = this.requests === 0 && this.store.core.work.filter(() => true).length === 0;
+    if (!isIdle || ++this.#idleTimers <= idleTimersMax) return delayMs;
+    const leastMs = Math.min(2 ** this.#idleTimers, Math.floor(stage.settings.settleMs / pollsMin));
+    stage.hasSlowed ||= leastMs > delayMs;
+    return Math.max(delayMs, leastMs);
+  }
+
+  /** Reading the stack is too slow for a call that keeps recurring. */
+  #lineOf(name: string): string | undefined {
+    const { trace, settling } = this.stage;
+    return trace && !settling.recurring.has(name) ? sourceLine() : undefined;
   }
 
   /** A real process would exit. That is no bug if a fault has caused the error. */
@@ -82,8 +106,8 @@ export class Instance extends SimulatedProcess implements Caller {
     this.crash();
   }
 
-  override onRealIo(what: string): void {
-    if (this.state !== 'dead') super.onRealIo(what);
+  override onRealIo(what: string, line: string | undefined): void {
+    if (this.state !== 'dead') super.onRealIo(what, line);
   }
 
   disturb(forMs: number): void {
@@ -92,18 +116,19 @@ export class Instance extends SimulatedProcess implements Caller {
     this.stage.settling.isBusyFor(forMs);
   }
 
-  cut(forMs: number): void {
+  cut(forMs: number, sessionLeftMs = sessionTtlMs): void {
     const backend = this.#backend;
     this.disturb(forMs);
     this.#cuts++;
     backend.connected = false;
+    backend.reconnectsAtMs = Math.max(backend.reconnectsAtMs, this.clock.monotonicMs() + forMs);
     backend.clock.after(forMs, () => {
       backend.connected = --this.#cuts === 0;
     });
-    if (forMs < sessionTtlMs) return;
-    backend.expireSession();
+    if (forMs < sessionLeftMs) return;
+    backend.expireSession(sessionLeftMs);
     const lose = () => this.store.core.sessions.live?.lose('the cluster was unreachable');
-    backend.clock.after(0.8 * sessionTtlMs, lose);
+    backend.clock.after(sessionLeftMs - 0.2 * sessionTtlMs, lose);
   }
 
   crash(replacedAfterMs = restartMs): void {

@@ -45,9 +45,9 @@ export interface StoreCheckContext<App, Value> {
 export interface SimulateStoreOptions<App, Value> {
   /** Called at each start of an instance. It starts the workers, and returns the `app`. */
   readonly start: (store: Store, context: StartContext) => App | Promise<App>;
-  /** One request of a client. A `TypeError`, `ReferenceError` or failed assertion fails the run. */
+  /** One request of a client. A programming error, an `invalid-config` or a failed assertion fails the run. */
   readonly workload: (context: StoreWorkloadContext<App>) => Value | Promise<Value>;
-  /** Called at the end of each run. To fail it, throw, or return false or a description. Default: none. */
+  /** Called at the end of each run. To fail it, throw, or return false, 0, a description, an error or a list with one of them. Default: none. */
   readonly check?: (context: StoreCheckContext<App, Value>) => unknown;
   /** Resets your fakes before each of the many runs. Default: none. */
   readonly beforeRun?: () => unknown;

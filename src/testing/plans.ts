@@ -20,7 +20,7 @@ export interface Fault {
   readonly kind: StoreFaultKind;
   readonly call: Call;
   readonly side: Side;
-  /** A reply is lost only briefly, a replacement starts late, a deploy drains, or some instances survive a recovery. */
+  /** A reply is lost only briefly, a partition is short, a replacement starts late, a deploy drains, or some instances survive a recovery. */
   readonly isVariant: boolean;
 }
 
@@ -30,6 +30,8 @@ export interface Plan {
   readonly scenario: number;
   readonly calls: number;
   readonly faults: readonly Fault[];
+  /** Whether polling loops may be slowed down. A failure must then be confirmed without that. */
+  readonly slowsPolling?: boolean;
 }
 
 /** How long a partition lasts: longer than a session and a call's timeout. */
@@ -53,8 +55,10 @@ const sides: Record<StoreFaultKind, Partial<Record<CallType, readonly Side[]>>> 
 
 /** An item has five attempts by default, and a scheduled run three, so more faults could fail a sound program. */
 const faultsMax = 2;
-/** How many calls of each name come first, and get every kind of fault. */
+/** How many calls of each name come first. */
 const firstCalls = 2;
+/** A worker makes these by itself, so the application's own calls are better targets. */
+const housekeeping = /: (claim|journal|workflows)$/;
 
 /**
  * The runs that follow one without faults, in phases.
@@ -69,14 +73,25 @@ export function phasesOf(clean: Plan, calls: readonly Call[], settings: Settings
       ),
     );
   const isFirst = ({ call }: Fault) => call.occurrence <= firstCalls;
-  const alone = (matches: (fault: Fault) => boolean): Plan[] =>
-    all.filter(matches).map((fault) => ({ ...clean, faults: [fault] }));
+  const alone = (faults: Fault[]): Plan[] => faults.map((fault) => ({ ...clean, faults: [fault] }));
+  const targets = all.filter(({ call }) => call.occurrence === 1 || !housekeeping.test(call.name));
+  const crashes = targets.filter(({ kind }) => kind === 'crash');
+  const others = targets.filter(({ kind }) => kind !== 'crash');
+  const ofType = (type: CallType) => others.filter(({ call }) => call.type === type);
+  const toStore = [...ofType('write'), ...ofType('read')];
+  // A crash before a write leaves the same data as one after the instance's previous call.
+  const isDistinct = ({ call, side }: Fault) => call.type !== 'write' || side === 'after';
   return {
-    firstCrashes: alone((fault) => fault.kind === 'crash' && isFirst(fault)),
-    otherFaults: alone(
-      (fault) => fault.kind !== 'crash' && (isFirst(fault) || fault.call.type === 'confirmation'),
-    ),
-    laterCrashes: alone((fault) => fault.kind === 'crash' && !isFirst(fault)),
+    firstCrashes: alone(crashes.filter(isFirst)),
+    otherFaults: alone([
+      ...ofType('confirmation'),
+      ...[...ofType('outside'), ...ofType('timer')].filter(isFirst),
+      ...toStore.filter(({ call }) => call.occurrence === 1),
+      ...ofType('write')
+        .filter((fault) => fault.kind === 'partition' && isFirst(fault))
+        .map((fault) => ({ ...fault, isVariant: true })),
+    ]),
+    laterCrashes: alone(crashes.filter((fault) => !isFirst(fault) && isDistinct(fault))),
     combination: () => combination(all, settings, random),
   };
 }

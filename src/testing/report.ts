@@ -1,5 +1,6 @@
 /** Shrinks a failed run, and describes it. */
 import { replay } from '../platform/process/simulation-seed.ts';
+import { brief } from '../platform/virtual/source-line.ts';
 import { SimulationFailure } from '../sim/failure.ts';
 import type { StoreFailureReport } from './options.ts';
 import type { Plan } from './plans.ts';
@@ -13,11 +14,14 @@ const shownBefore = 12;
 const shownAfter = 25;
 const shrunkCallsMax = 3;
 
-export async function failureOf(failed: Run, seed: number): Promise<Error> {
+/** Undefined if the run may have failed only because its polling was slowed down. */
+export async function failureOf(failed: Run, seed: number): Promise<Error | undefined> {
   const { settings } = failed.stage;
-  const traced = await new Run(settings, await shrink(failed), true).play();
+  const plan = { ...(await shrink(failed)), slowsPolling: false };
+  const traced = await new Run(settings, plan, true).play();
   const repeats = traced.finding?.rule === failed.finding!.rule;
-  const { finding, stage } = repeats ? traced : failed;
+  if (!repeats && failed.stage.hasSlowed) return undefined;
+  const { finding, stage, busyQueues } = repeats ? traced : failed;
   const { rule, message, cause } = finding!;
   const trace = stage.trace ?? [];
   const faults = trace.flatMap(({ fault, who, text }) =>
@@ -29,17 +33,32 @@ export async function failureOf(failed: Run, seed: number): Promise<Error> {
     !repeats &&
       'The same run passed when it was repeated. Does beforeRun() reset all state outside the store?',
     repeats && faults.length === 0 && 'It fails without any fault.',
+    rule === 'check' &&
+      faults.length === 0 &&
+      settings.beforeRun === undefined &&
+      'Without beforeRun(), your fakes keep their state from earlier runs.',
     faults.length > 0 &&
       ['The fewest faults that cause it:', ...faults.map(({ text }) => text)].join('\n  '),
     trace.length > 0 && ['What happened:', ...excerpt(trace)].join('\n'),
     rule === 'check' &&
       recurring.size > 0 &&
       `check() did not wait for these calls, which kept recurring: ${[...recurring].join(', ')}. If they do end, raise settleMs.`,
+    rule === 'check' &&
+      busyQueues.length > 0 &&
+      `check() did not wait for the items in these queues: ${busyQueues.join(', ')}. If they are due later, raise settleMs.`,
     `To repeat it, pass seed: ${seed}, or run: ${replay(seed)}`,
   ];
   const text = sections.filter(Boolean).join('\n\n');
   const failure = new SimulationFailure<StoreFailureReport>({ seed, rule, message, faults, text });
   return cause === undefined ? failure : Object.assign(failure, { cause });
+}
+
+/** A check of the confirmed calls has checked nothing if there are none. */
+export function nothingConfirmed(seed: number, cause: unknown): Error {
+  const message = `no workload call was confirmed in any run. The first ended with ${brief(cause)}`;
+  const text = `seed ${seed} failed: ${message}`;
+  const report: StoreFailureReport = { seed, rule: 'error', message, faults: [], text };
+  return Object.assign(new SimulationFailure(report), { cause });
 }
 
 /** Drops each fault that the failure does not need, and then workload calls. */
@@ -57,6 +76,8 @@ async function shrink(failed: Run): Promise<Plan> {
     keepIfItFails(await play({ faults: plan.faults.filter((each) => each !== fault) }));
   // A check may count on the number of calls that the user has chosen.
   if (settings.calls !== undefined) return plan;
+  // Each such run is long.
+  if (rule === 'never-settles') return plan;
   for (let calls = 1; calls <= shrunkCallsMax && calls < plan.calls; calls++) {
     const lacksCalls = plan.faults.length > 0 && (await play({ calls, faults: [] })).finding;
     if (!lacksCalls) keepIfItFails(await play({ calls }));

@@ -23,7 +23,7 @@ export interface Caller extends SimulatedProcess {
   /** Notes that a fault can make its calls fail for this long. */
   disturb(forMs: number): void;
   /** Cuts it off from the store, but not from the outside world. */
-  cut(forMs: number): void;
+  cut(forMs: number, sessionLeftMs?: number): void;
   crash(replacedAfterMs?: number): void;
   /** Starts a replacement, and closes as after SIGTERM. */
   deploy(drainMs: number): void;
@@ -36,6 +36,9 @@ export interface Host extends ProcessHost {
   readonly world: SimulatedProcess;
   readonly latencyMsMax: number;
   readonly isChecking: boolean;
+  readonly slowsPolling: boolean;
+  /** Whether that has delayed a timer. */
+  hasSlowed: boolean;
   /** Only for the run that is reported. */
   readonly trace: readonly TraceEntry[] | undefined;
   /** Starts an instance after a delay, and not during an outage. */

@@ -1,23 +1,31 @@
 /** Runs one plan: starts the instances, makes the workload's calls, lets the run settle, and checks it. */
 import type { Work } from '../store/runtime/work.ts';
+import type { Store } from '../store/store.ts';
 import { Clients } from './clients.ts';
 import type { Finding } from './findings.ts';
 import type { Settings } from './options.ts';
 import type { Plan } from './plans.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import { Stage } from './stage.ts';
+import { complaintOf } from './verdict.ts';
 
 /** Work counts as never settling after this many clock steps without progress. */
-const stalledStepsMax = 50_000;
+const stalledStepsMax = 20_000;
+/** Progress only earns this many, or each retry of an endless handler would start the count again. */
+const stepsPerProgress = 500;
+/** An idle step, as of a schedule that is not due, is far cheaper than a call. */
+const stepsPerCall = 20;
 
 export class Run {
   readonly plan: Plan;
   readonly stage: Stage;
   readonly clients: Clients;
-  /** How often the clock has moved, as a measure of the run's cost. */
-  steps = 0;
+  /** The queues that still had items when `check` ran. Only for the run that is reported. */
+  busyQueues: string[] = [];
   /** The store refers weakly to a handler that it has abandoned, so this keeps it. */
   #jobs: Work[] = [];
+  /** How often the clock has moved. */
+  #steps = 0;
 
   constructor(settings: Settings, plan: Plan, isTraced = false) {
     this.plan = plan;
@@ -27,6 +35,11 @@ export class Run {
 
   get finding(): Finding | undefined {
     return this.stage.findings.first;
+  }
+
+  /** A measure of its CPU time, in calls. */
+  get cost(): number {
+    return this.stage.calls.length + this.#steps / stepsPerCall;
   }
 
   async play(): Promise<this> {
@@ -66,9 +79,8 @@ export class Run {
     const { store } = instance;
     stage.phase = 'checking';
     const hasWork = await this.#call('the store', 'error', instance, async () => {
-      const sizes = (await store.queues()).map(({ name }) => store.queue(name).size());
       const scheduled = store.core.scheduledQueues.size + (await store.jobs()).length;
-      return scheduled > 0 || (await Promise.all(sizes)).some((size) => size > 0);
+      return scheduled > 0 || (await busyQueuesOf(store)).length > 0;
     });
     stage.phase = 'working';
     return hasWork;
@@ -86,19 +98,26 @@ export class Run {
   }
 
   async #check(): Promise<void> {
-    const { settings, running, findings } = this.stage;
+    const { settings, running, findings, trace } = this.stage;
     const [instance] = running;
     if (instance === undefined) return;
     const context = { app: instance.app, outcomes: [...this.clients.outcomes] };
-    const verdict = await this.#call('check()', 'check', instance, () => settings.check?.(context));
-    if (verdict === false) findings.report('check', 'check() returned false');
-    else if (typeof verdict === 'string' && verdict !== '') findings.report('check', verdict);
+    const list = () => busyQueuesOf(instance.store).catch(() => []);
+    if (trace) this.busyQueues = (await this.#call('the store', 'error', instance, list)) ?? [];
+    const check = () => complaintOf(settings.check?.(context));
+    const complaint = await this.#call('check()', 'check', instance, check);
+    if (complaint !== undefined) findings.report('check', complaint);
   }
 
   /** Calls the user's function, and moves the clock until it has settled. */
-  async #call(name: string, rule: Finding['rule'], where: SimulatedProcess, code: () => unknown) {
+  async #call<Value>(
+    name: string,
+    rule: Finding['rule'],
+    where: SimulatedProcess,
+    code: () => Value | Promise<Value>,
+  ) {
     if (this.finding) return undefined;
-    let result: { value: unknown } | undefined;
+    let result: { value: Value } | undefined;
     where
       .enter(async () => code())
       .then(
@@ -124,13 +143,21 @@ export class Run {
         return findings.report('never-settles', text);
       }
       await this.#step(leftMs);
-      if (settling.progressMs > progressMs) stalledSteps = 0;
+      if (settling.progressMs > progressMs)
+        stalledSteps = Math.max(0, stalledSteps - stepsPerProgress);
     }
   }
 
-  #step(limitMs: number): Promise<void> {
-    const { clock } = this.stage;
-    this.steps++;
-    return clock.advance(Math.min(clock.idleMs, limitMs));
+  async #step(limitMs: number): Promise<void> {
+    const { clock, computations } = this.stage;
+    this.#steps++;
+    if (computations.length > 0) await Promise.all(computations.splice(0));
+    await clock.advance(Math.min(clock.idleMs, limitMs));
   }
+}
+
+async function busyQueuesOf(store: Store): Promise<string[]> {
+  const names = (await store.queues()).map(({ name }) => name);
+  const sizes = await Promise.all(names.map((name) => store.queue(name).size()));
+  return names.filter((_, at) => sizes[at]! > 0);
 }

@@ -6,19 +6,19 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import { virtualGlobals } from '../platform/virtual/virtual-globals.ts';
 import type { Settings, StoreFaultKind, StoreSimulationSummary } from './options.ts';
 import { type Plan, phasesOf } from './plans.ts';
-import { failureOf } from './report.ts';
+import { failureOf, nothingConfirmed } from './report.ts';
 import { Run } from './run.ts';
 
 const callsDefault = 6;
 /** Fewer calls have fewer ways to overlap. */
-const combinationsPerCall = 6;
+const combinationsPerCall = 4;
 const combinationsMax = 60;
-/** The clock steps after which each phase ends, so that a large application gets fewer runs. */
-const stepsMax = {
-  firstCrashes: 100_000,
-  otherFaults: 100_000,
-  laterCrashes: 30_000,
-  combinations: 20_000,
+/** The cost after which each phase ends, so that a large application gets fewer runs. */
+const costMax = {
+  firstCrashes: 30_000,
+  otherFaults: 30_000,
+  laterCrashes: 6_000,
+  combinations: 6_000,
 };
 
 export async function simulateSeeds(settings: Settings): Promise<StoreSimulationSummary> {
@@ -26,10 +26,18 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
   const outcomes = { confirmed: 0, rejected: 0, unknown: 0 };
   const faults: Partial<Record<StoreFaultKind, number>> = {};
   let runs = 0;
+  let slowsPolling = true;
+  let firstError: unknown;
 
   async function play(plan: Plan, seed: number): Promise<Run> {
-    const run = await new Run(settings, plan).play();
-    if (run.finding !== undefined) throw await failureOf(run, seed);
+    const run = await new Run(settings, { ...plan, slowsPolling }).play();
+    if (run.finding !== undefined) {
+      const failure = await failureOf(run, seed);
+      if (failure !== undefined) throw failure;
+      slowsPolling = false;
+      return play(plan, seed);
+    }
+    firstError ??= run.clients.outcomes[0]?.error;
     runs++;
     for (const { state } of run.clients.outcomes) outcomes[state]++;
     for (const { kind } of run.stage.injected) faults[kind] = (faults[kind] ?? 0) + 1;
@@ -37,6 +45,7 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
   }
 
   async function playSeed(seed: number): Promise<void> {
+    slowsPolling = true;
     const random = new SeededRandom(seed);
     const clean = { scenario: random.uint32(), calls: settings.calls ?? callsDefault, faults: [] };
     const { calls } = (await play(clean, seed)).stage;
@@ -47,8 +56,8 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
       combinations: Array.from({ length }, combination),
     };
     for (const [phase, plans] of Object.entries(phases)) {
-      let stepsLeft = stepsMax[phase as keyof typeof phases];
-      for (const plan of plans) if (stepsLeft > 0) stepsLeft -= (await play(plan, seed)).steps;
+      let costLeft = costMax[phase as keyof typeof phases];
+      for (const plan of plans) if (costLeft > 0) costLeft -= (await play(plan, seed)).cost;
     }
   }
 
@@ -58,5 +67,6 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
   } finally {
     restore();
   }
+  if (outcomes.confirmed === 0) throw nothingConfirmed(first, firstError);
   return { seeds, runs, outcomes, faults };
 }

@@ -24,6 +24,8 @@ export class SimulatedBackend extends InstanceBackend {
   override readonly idleProbesMax = 2;
   /** The source line of the latest call of each operation that has not been sent yet. */
   readonly lines = new Map<string, string>();
+  /** When the latest cut ends. */
+  reconnectsAtMs = 0;
   readonly #instance: Caller;
   #lease: bigint | undefined;
 
@@ -46,18 +48,19 @@ export class SimulatedBackend extends InstanceBackend {
   }
 
   /** Lets the current session expire, as if its renewals had stopped. */
-  expireSession(): void {
+  expireSession(afterMs = sessionTtlMs): void {
     const { memory } = this.#instance.stage.bucket;
     const lease = this.#lease;
     if (lease === undefined) return;
-    memory.clock.after(sessionTtlMs, () => {
+    memory.clock.after(afterMs, () => {
       if (memory.machine.model.lease(lease) !== undefined) memory.revoke(lease);
     });
   }
 
   protected override async carry<Reply>(request: BackendRequest, serve: () => Promise<Reply>) {
     // Failing at once would only make the store retry many times.
-    if (!this.connected) await sleep(this.clock, connectMs);
+    const cutLeftMs = this.reconnectsAtMs - this.clock.monotonicMs();
+    if (!this.connected) await sleep(this.clock, Math.min(connectMs, cutLeftMs + 1));
     const named = this.connected ? namesOf(request) : [];
     if (named.length === 0) return serve();
     const instance = this.#instance;

@@ -1,6 +1,5 @@
 /** What an instance and the outside world have in common: an async context on the run's clock. */
 import type { SeededRandom } from '../base/seeded-random.ts';
-import { sourceLine } from '../platform/virtual/source-line.ts';
 import { type VirtualProcess, virtualProcess } from '../platform/virtual/virtual-process.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -13,6 +12,7 @@ export interface ProcessHost {
   readonly findings: Findings;
   readonly settling: Settling;
   readonly cleanups: Cancel[];
+  readonly computations: Promise<unknown>[];
 }
 
 export class SimulatedProcess implements VirtualProcess {
@@ -20,14 +20,17 @@ export class SimulatedProcess implements VirtualProcess {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly cleanups: Cancel[];
+  readonly computations: Promise<unknown>[];
   readonly #findings: Findings;
   readonly #settling: Settling;
 
-  constructor(name: string, { clock, random, findings, settling, cleanups }: ProcessHost) {
+  constructor(name: string, host: ProcessHost) {
+    const { clock, random, findings, settling, cleanups, computations } = host;
     this.name = name;
     this.clock = clock;
     this.random = random.fork();
     this.cleanups = cleanups;
+    this.computations = computations;
     this.#findings = findings;
     this.#settling = settling;
   }
@@ -54,8 +57,7 @@ export class SimulatedProcess implements VirtualProcess {
     this.#findings.threw('error', `${this.name} did not handle an error`, error);
   }
 
-  onRealIo(what: string): void {
-    const line = sourceLine();
+  onRealIo(what: string, line: string | undefined): void {
     const text = `${this.name} started real I/O on ${what}${line ? ` at ${line}` : ''}: a simulation cannot wait for it or repeat it, so use a fake, through outside()`;
     this.#findings.report('real-io', text);
   }

@@ -16,11 +16,14 @@ import type { Caller, Host, TraceEntry } from './roles.ts';
 import { Settling } from './settling.ts';
 import { SimulatedProcess } from './simulated-process.ts';
 
-const startMs = Date.UTC(2030, 0, 1, 12);
+/** Just before a full hour, so that an hourly schedule runs too. */
+const startMs = Date.UTC(2030, 0, 1, 11, 59);
 /** How far a real bucket is behind, and how long an automatic recovery takes. */
 const uploadAfterMs = 1_000;
 const outageMs = 30_000;
 const briefCutMs = 100;
+/** It begins just before a renewal, so it costs the session. But it heals before a waiting write times out. */
+const shortPartition = { forMs: 9_300, sessionLeftMs: 7_500 };
 const drainMs = 5_000;
 
 export class Stage implements Host {
@@ -35,6 +38,10 @@ export class Stage implements Host {
   readonly instances = new Set<Instance>();
   readonly latencyMsMax: number;
   readonly cleanups: Cancel[] = [];
+  readonly slowsPolling: boolean;
+  hasSlowed = false;
+  /** Computations on Node's threads, for which the clock waits. */
+  readonly computations: Promise<unknown>[] = [];
   readonly calls: Call[] = [];
   readonly injected: Fault[] = [];
   readonly trace: TraceEntry[] | undefined;
@@ -49,6 +56,7 @@ export class Stage implements Host {
   constructor(settings: Settings, plan: Plan, isTraced: boolean) {
     this.settings = settings;
     this.#faults = plan.faults;
+    this.slowsPolling = plan.slowsPolling === true;
     this.trace = isTraced ? [] : undefined;
     this.random = new SeededRandom(plan.scenario);
     this.latencyMsMax = [2, 5, 20][this.random.below(3)]!;
@@ -107,6 +115,8 @@ export class Stage implements Host {
     if (kind === 'crash') instance.crash(isVariant ? cutMs : undefined);
     else if (kind === 'deploy') instance.deploy(isVariant ? drainMs : 0);
     else if (kind === 'recovery') this.#recover(isVariant && this.settings.recover === 'auto');
+    else if (kind === 'partition' && isVariant)
+      instance.cut(shortPartition.forMs, shortPartition.sessionLeftMs);
     else if (kind === 'partition') instance.cut(cutMs);
     else if (call.type === 'outside') instance.disturb(0);
     else instance.cut(isVariant ? briefCutMs : cutMs);

@@ -59,6 +59,30 @@ function randomUUID({ random }: VirtualProcess): string {
   );
 }
 
+function randomInt({ random }: VirtualProcess, ...args: unknown[]) {
+  const [min, max] = (args.length === 1 ? [0, ...args] : args) as [number, number];
+  const isPlain = args.length <= 2 && [min, max].every(Number.isSafeInteger) && min < max;
+  return isPlain ? min + Math.floor(random.fraction() * (max - min)) : real;
+}
+
+function hrtime({ clock }: VirtualProcess, [seconds, nanoseconds] = [0, 0]): number[] {
+  const elapsedMs = clock.monotonicMs() - seconds * 1e3 - nanoseconds / 1e6;
+  return [Math.floor(elapsedMs / 1e3), Math.round((elapsedMs % 1e3) * 1e6)];
+}
+
+function temporalNow(): Record<string, Virtual> {
+  const instant = (owner: VirtualProcess) => Temporal.Instant.fromEpochMilliseconds(nowMs(owner));
+  const zoned = (owner: VirtualProcess, zone = Temporal.Now.timeZoneId()) =>
+    instant(owner).toZonedDateTimeISO(zone);
+  return {
+    instant,
+    zonedDateTimeISO: zoned,
+    plainDateTimeISO: (owner, zone) => zoned(owner, zone).toPlainDateTime(),
+    plainDateISO: (owner, zone) => zoned(owner, zone).toPlainDate(),
+    plainTimeISO: (owner, zone) => zoned(owner, zone).toPlainTime(),
+  };
+}
+
 function uncaught(owner: VirtualProcess, event: string, error: unknown) {
   if (event === 'uncaughtException' || event === 'unhandledRejection') owner.onUncaught(error);
   else if (event !== 'rejectionHandled') return real;
@@ -77,16 +101,20 @@ function replacements(): [object, Record<string, Virtual>][] {
     [AbortSignal, { timeout: timeoutSignal }],
     [Date, { now: nowMs }],
     [performance, { now: ({ clock }) => clock.monotonicMs() }],
+    [globalThis.Temporal?.Now ?? {}, temporalNow()],
+    [process.hrtime, { bigint: ({ clock }) => BigInt(Math.round(clock.monotonicMs() * 1e6)) }],
     [Math, { random: ({ random }) => random.fraction() }],
     [crypto, { randomUUID, getRandomValues }],
     [
       nodeCrypto,
       {
         randomUUID,
+        randomInt,
         randomBytes: (owner, size: number, callback) =>
           callback ? real : getRandomValues(owner, Buffer.alloc(size)),
       },
     ],
+    [process, { hrtime, uptime: ({ clock }) => clock.monotonicMs() / 1e3 }],
     // Jest gives a test a copy of `process`, on which Node emits nothing.
     [runInThisContext('process'), { emit: uncaught }],
   ];
@@ -100,6 +128,17 @@ const virtualDate: ProxyHandler<DateConstructor> = {
   apply: () => String(new Date()),
 };
 
+/** Web Crypto has no synchronous calls, so each takes one virtual millisecond, however long it really takes. */
+const computed: ProxyHandler<Callback> = {
+  apply(original, self, args) {
+    const owner = virtualProcess.getStore();
+    const result = virtualProcess.exit(() => Reflect.apply(original, self, args));
+    if (owner === undefined) return result;
+    owner.computations.push(Promise.allSettled([result]));
+    return delay(owner, 1, result);
+  },
+};
+
 function dispatching(virtual: Virtual): ProxyHandler<Callback> {
   return {
     apply(original, self, args) {
@@ -111,8 +150,11 @@ function dispatching(virtual: Virtual): ProxyHandler<Callback> {
 }
 
 function replace(object: object, name: string, handler: ProxyHandler<object>): Cancel {
+  return define(object, name, new Proxy(Reflect.get(object, name), handler));
+}
+
+function define(object: object, name: string, value: unknown): Cancel {
   const before = Object.getOwnPropertyDescriptor(object, name);
-  const value = new Proxy(Reflect.get(object, name), handler);
   const enumerable = before?.enumerable === true;
   Object.defineProperty(object, name, { value, enumerable, configurable: true, writable: true });
   return () => {
@@ -142,7 +184,10 @@ export function virtualGlobals(): Cancel {
         .filter(([name]) => name in object)
         .map(([name, virtual]) => replace(object, name, dispatching(virtual))),
     );
+    const { subtle = {} } = crypto;
+    for (const name in subtle) undo.push(replace(subtle, name, computed));
     undo.push(replace(globalThis, 'Date', virtualDate), watchRealIo());
+    undo.push(define(Date.prototype, 'constructor', Date));
     syncBuiltinESMExports();
   }
   return () => {

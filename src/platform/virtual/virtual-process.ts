@@ -7,13 +7,15 @@ import type { Random } from '../../ports/random.ts';
 export interface VirtualProcess {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly random: Random;
+  /** The clock does not move before these have resolved. */
+  readonly computations: Promise<unknown>[];
   setTimer(delayMs: number, callback: () => void): Cancel;
   /** Called when its run ends. Whatever still refers to the process then would keep the whole run in memory. */
   readonly cleanups: Cancel[];
   /** Gets an uncaught exception or unhandled rejection, which Node and the test runner then don't see. */
   onUncaught(error: unknown): void;
-  /** Called on the stack that starts the I/O. */
-  onRealIo(what: string): void;
+  /** @param line where the application has started it */
+  onRealIo(what: string, line: string | undefined): void;
 }
 
 export const virtualProcess: AsyncLocalStorage<VirtualProcess> = new AsyncLocalStorage();

@@ -141,6 +141,21 @@ function ignoredLockLoss(isFixed: boolean): Program {
   });
 }
 
+function unfencedWrite(isFixed: boolean): Program {
+  const count = async (store: Store) => Number((await store.get('count')) ?? 0);
+  return program({
+    start: (store) => store,
+    workload: ({ app: store }) =>
+      store.flush(() =>
+        store.lock('count', async (lock) => {
+          const next = await delay(300, `${(await count(store)) + 1}`);
+          await store.put('count', next, isFixed ? { holding: lock } : {});
+        }),
+      ),
+    check: async ({ app, outcomes }) => (await count(app)) >= confirmed(outcomes).length,
+  });
+}
+
 function unawaitedWork(isFixed: boolean): Program {
   const done = new Set<string>();
   return program({
@@ -169,5 +184,6 @@ export const plantedBugs = {
   'a read and a write without a transaction': [readAndWrite, []],
   'a resource that only finally releases': [releasedInFinally, ['crash']],
   'a holder that ignores the loss of its lock': [ignoredLockLoss, ['partition']],
+  'a write without `holding`': [unfencedWrite, ['partition']],
   'work that a handler does not await': [unawaitedWork, ['crash']],
 } satisfies Record<string, [(isFixed: boolean) => Program, string[]]>;

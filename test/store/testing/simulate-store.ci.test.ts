@@ -1,10 +1,11 @@
 /** What `simulateStore()` promises besides finding bugs: virtual time, outcomes, reports and seeds. */
 import { execFile } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
+import { randomInt, randomUUID, scrypt } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { queryObjects } from 'node:v8';
+import { gzip, gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Refusal, type Store } from '../../../src/store.ts';
 import {
@@ -62,17 +63,45 @@ describe('a failure', () => {
     expect(text).toContain('Does beforeRun() reset');
   });
 
+  it('names the queues whose items are due later', async () => {
+    const { text } = await reportOf(
+      simulate({
+        workload: ({ app }) => app.queue('mails').push(1, { delayMs: 3_600_000 }),
+        check: () => false,
+      }),
+    );
+    expect(text).toContain('these queues: mails. If they are due later, raise settleMs');
+  });
+
   const fail = (): never => {
     throw new TypeError('a bug');
   };
-  const hangsIn = (work: (store: Store) => unknown): Options<Store, unknown> => ({
-    workload: ({ app }) => void work(app),
+  const pollForever = async (store: Store) => {
+    while (!(await store.get('done'))) await delay(1_000);
+  };
+  const hangsIn = (work: (store: Store) => unknown): Options<unknown, unknown> => ({
+    workload: ({ app }) => void work(app as Store),
   });
-  it.each<[StoreFailureReport['rule'], string, Options<Store, unknown>]>([
+  it.each<[StoreFailureReport['rule'], string, Options<unknown, unknown>]>([
     ['check', 'too few', { check: async () => 'too few' }],
     ['check', 'check() threw: TypeError: a bug', { check: fail }],
     ['error', 'start() threw', { start: fail }],
-    ['error', 'workload() threw', { workload: fail }],
+    ['check', 'returned 0', { check: () => 0 }],
+    ['check', 'returned Error: lost', { check: () => new Error('lost') }],
+    ['check', 'returned false', { check: () => [true, Promise.resolve(false)] }],
+    [
+      'error',
+      'workload() threw: TypeError',
+      { start: () => null, workload: ({ app }) => (app as Store).get('a') },
+    ],
+    ['error', 'workload() threw: QuorateError', { workload: ({ app }) => (app as Store).flush() }],
+    [
+      'error',
+      'no workload call was confirmed in any run. The first ended with TypeError',
+      { workload: fail },
+    ],
+    ['real-io', 'thread pool', { workload: () => promisify(gzip)('text') }],
+    ['real-io', 'thread pool', { workload: () => promisify(scrypt)('secret', 'salt', 8) }],
     ['error', 'did not handle', { workload: () => void setTimeout(fail, 10) }],
     ['error', 'did not handle', { workload: () => void delay(10).then(fail) }],
     ['real-io', 'simulate-store.ci.test.ts:', { workload: () => readFile(import.meta.filename) }],
@@ -85,6 +114,14 @@ describe('a failure', () => {
       hangsIn((store) => [
         store.queue('jobs').work(forever),
         store.queue('jobs').push(1, { id: 'a' }),
+      ]),
+    ],
+    [
+      'never-settles',
+      'item a in queue polls',
+      hangsIn((store) => [
+        store.queue('polls').work(() => pollForever(store)),
+        store.queue('polls').push(1, { id: 'a' }),
       ]),
     ],
     [
@@ -117,7 +154,7 @@ describe('time and randomness', () => {
           expect([new Date(new Date()).getTime() - startedMs, performance.now() - fromMs]).toEqual([
             10.8e6, 10.8e6,
           ]);
-          drawn.push(Math.random(), randomUUID(), crypto.randomUUID());
+          drawn.push(Math.random(), randomUUID(), crypto.randomUUID(), randomInt(1e9));
         },
       });
       expect(new Set(drawn).size).toBe(drawn.length);
@@ -126,6 +163,32 @@ describe('time and randomness', () => {
     const [first, same, other] = await Promise.all([draws(1), draws(1), draws(2)]);
     expect(same).toEqual(first);
     expect(other).not.toEqual(first);
+  });
+
+  it('include the other clocks, and wait for Web Crypto', async () => {
+    const clocksMs = () => [
+      Temporal.Now.instant().epochMilliseconds,
+      Number(process.hrtime.bigint()) / 1e6,
+      Math.round(process.uptime() * 1e3),
+    ];
+    await simulate({
+      async workload() {
+        const [before, started] = [clocksMs(), process.hrtime()];
+        await delay(1_499);
+        await crypto.subtle.digest('SHA-256', new Uint8Array(gzipSync('text')));
+        expect(clocksMs()).toEqual(before.map((ms) => ms + 1_500));
+        expect(process.hrtime(started)).toEqual([1, 5e8]);
+        expect(new Date().constructor).toBe(Date);
+      },
+    });
+  });
+
+  it('slow down a polling loop, unless the check depends on its pace', async () => {
+    let polls = 0;
+    const polling = { beforeRun: () => (polls = 0), start: () => setInterval(() => polls++, 500) };
+    await simulate(polling);
+    expect(polls).toBeLessThan(50);
+    await simulate({ ...polling, check: () => polls > 200 });
   });
 
   it('stay real for other code, and are restored after a failure', async () => {
@@ -158,7 +221,7 @@ describe('time and randomness', () => {
         return ++starts;
       },
       check({ app }) {
-        if (app === 7) alive = queryObjects(Marker, { format: 'count' });
+        if (app === 5) alive = queryObjects(Marker, { format: 'count' });
       },
     });
     expect(alive).toBeGreaterThan(0);
@@ -219,13 +282,19 @@ describe('a crash', () => {
   });
 });
 
-it('a refusal is a rejected outcome, and is not repeated', async () => {
-  const error = new Refusal('sold-out', 'no seats');
-  await simulate({
-    workload: () => Promise.reject(error),
-    check: ({ outcomes }) => expect(outcomes).toEqual([{ call: 0, state: 'rejected', error }]),
-  });
-});
+it.each([new Refusal('sold-out', 'no seats'), new TypeError('seats must be a number')])(
+  '%s is a rejected outcome, and is not repeated',
+  async (error) => {
+    await simulate({
+      calls: 2,
+      workload: ({ call }) => call > 0 || Promise.reject(error),
+      check: ({ outcomes }) =>
+        expect(outcomes.filter(({ call }) => call === 0)).toEqual([
+          { call: 0, state: 'rejected', error },
+        ]),
+    });
+  },
+);
 
 it('an unhandled error that a fault has caused restarts the instance', async () => {
   const started = new Set<string>();
