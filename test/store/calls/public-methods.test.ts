@@ -166,7 +166,11 @@ const classes = {
       invalidate: (cache) => cache.invalidate({ tags: ['a'] }),
       clear: (cache) => cache.clear(),
     },
-    reads: { get: (cache) => cache.get('a'), getMany: (cache) => cache.getMany(['a']) },
+    reads: {
+      get: (cache) => cache.get('a'),
+      getSoon: async (cache) => cache.getSoon('a'),
+      getMany: (cache) => cache.getMany(['a']),
+    },
     exempt: ['withFormat'],
   }),
   Channel: methods({
