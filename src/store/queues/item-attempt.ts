@@ -23,7 +23,6 @@ import { handlerContext } from '../runtime/handler-context.ts';
 import { noteStopSeen, wasCutShort } from '../runtime/interruptions.ts';
 import { latestLockScope } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
-import { isClosingError } from '../runtime/task-tracker.ts';
 import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
 import type { Work } from '../runtime/work.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
@@ -448,8 +447,7 @@ export class ItemAttempt implements TimedAttempt {
   #interruptedOrFailed(err: unknown): Promise<unknown> {
     if (this.#isFatal && err instanceof MissingPatch) return this.#owner.oldCode.putBack(this, err);
     if (!this.#owner.stopping || isPermanent(err)) return this.#fail(err);
-    // The signal's own error says nothing new, and its stack is costly for thousands of handlers.
-    this.#logInterrupted(isClosingError(err) ? undefined : err);
+    this.#logInterrupted(err);
     return this.#release(0);
   }
 

@@ -132,16 +132,6 @@ describe('a workflow', () => {
     ]);
   });
 
-  it("leaves the signal's own error out of that line, but no other", async () => {
-    const errors: unknown[] = [];
-    for (const wrap of [whenAborted, (signal: AbortSignal) => whenAborted(signal).catch(fail)]) {
-      const t = await workflow(({ signal }) => wrap(signal));
-      await t.within(1_000, t.store.close({ drainMs: 0 }));
-      errors.push(t.lines.find(({ text }) => text.includes('by a shutdown'))!.fields);
-    }
-    expect(errors).toMatchObject([{ err: undefined }, { err: { message: 'bad' } }]);
-  });
-
   it.each<[string, string, Handler]>([
     ['progress', 'could not renew a claim', (run) => run.step('s', forever)],
     ['step-ended', 'events now reach this run only between steps', waitBesideStep],
