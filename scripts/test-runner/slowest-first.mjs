@@ -11,7 +11,6 @@ import { root } from '../set-up/root.mjs';
  * a process only for the next file in line. Simulations need no entry, because their project is next.
  */
 export const slowFiles = [
-  'planted-bugs/bugs',
   'package/next',
   'package/nestjs',
   'cluster/deploys/processes',
