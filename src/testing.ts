@@ -10,6 +10,7 @@ import { simulateSeeds } from './testing/simulate-store.ts';
 
 // That module also installs what a store needs of Node.
 export { memoryStore } from './store.ts';
+export { SimulationFailure } from './testing/failure.ts';
 export type {
   SimulateStoreOptions,
   StartContext,
@@ -20,7 +21,6 @@ export type {
   StoreWorkloadContext,
   WorkloadOutcome,
 } from './testing/options.ts';
-export { SimulationFailure } from './testing/report.ts';
 
 /**
  * Runs your application many times on an in-memory store: with a crash before and after each call to the store

@@ -7,8 +7,6 @@ import type { Plan } from './plans.ts';
 import type { TraceEntry } from './roles.ts';
 import { Run } from './run.ts';
 
-export { SimulationFailure } from '../sim/failure.ts';
-
 /** How many entries of the trace are shown before and after each fault, and at its end. */
 const shownBefore = 12;
 const shownAfter = 25;

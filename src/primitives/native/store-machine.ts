@@ -100,7 +100,7 @@ const keyTimersPerTick = 512;
 const readLeasesKey = '#read-leases';
 const responseBytesMax = 2 ** 20;
 const noBlobs: readonly Uint8Array[] = [];
-export const ownPrefix = new TextEncoder().encode('quorate/');
+export const ownPrefix: Uint8Array = new TextEncoder().encode('quorate/');
 
 export class StoreMachine {
   readonly records: Records;

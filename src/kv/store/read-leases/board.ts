@@ -5,7 +5,8 @@
 import { textHash } from '../../../base/text-hash.ts';
 import type { ByteString } from '../../../primitives/byte-string.ts';
 
-export type BoardMemory = Uint32Array<SharedArrayBuffer>;
+/** Over a `SharedArrayBuffer`. TypeScript 5.4 cannot say so. */
+export type BoardMemory = Uint32Array;
 
 const versionCount = 2 ** 18;
 /** Every value depends on it. */
