@@ -2,7 +2,7 @@
  * One session object of a request, from its read through its saves. If another save came in between:
  *
  * 1. If the request read nothing that changed, its changes are merged in.
- * 2. Otherwise, if an exact read would have missed the change too, the later save wins.
+ * 2. Otherwise, if an exact read would have missed the change too, the later save wins, but undoes no logout.
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
 
@@ -54,6 +54,8 @@ export class OpenSession {
   #use: FieldUse | undefined;
   /** A record of the session as this request read or last saved it. Undefined while it is new. */
   #baseText: string | undefined;
+  /** The revision that it was read or created at. */
+  #firstRevision: number | undefined;
   /** Undefined once the request is known to have missed only overlapping changes. */
   #localRead: LocalRead | undefined;
 
@@ -64,6 +66,7 @@ export class OpenSession {
     this.contents = loaded?.contents;
     this.seen = loaded?.seen;
     this.#baseText = loaded?.seen.text;
+    this.#firstRevision = loaded?.seen.revision;
     this.#localRead = loaded?.localRead;
   }
 
@@ -110,6 +113,7 @@ export class OpenSession {
         ? await map.write(id, own, ttlMs)
         : await overlaps.settled(replaceSession(map, { id, known, generation, draftFor }));
       this.#baseText = text;
+      this.#firstRevision ??= seen?.revision;
       for (const name of assigned) this.#use?.assigned.delete(name);
       return seen;
     });
@@ -154,19 +158,17 @@ export class OpenSession {
     own: SessionContent,
     ttlMs: number,
     stored: Found<SessionContent>,
-  ): Promise<Draft<SessionContent>> {
-    const { overlaps, busy } = this.#host;
+  ): Promise<Draft<SessionContent> | undefined> {
+    const { map, overlaps, busy } = this.#host;
     const base = this.#baseText && JSON.parse(this.#baseText).value;
     const merged = base && merge({ base, own: { ...own }, stored: { ...stored.value } }, this.#use);
     if (!merged) {
       if (base) busy.noteCollision(changedFields(base, { ...stored.value }));
       await this.#checkWasCurrent(stored);
       this.hasOthersCookie = false;
-      return {
-        ...overwriting(base, stored.value, own),
-        ttlMs,
-        settlesMs: await overlaps.settlesMs(),
-      };
+      const before = base && { value: base, revision: this.#firstRevision ?? 0 };
+      const draft = await overwriting(map, before, stored, { session: own, ttlMs });
+      return draft && { ...draft, settlesMs: await overlaps.settlesMs() };
     }
     const settings = cookieSettingsOf(base);
     this.hasOthersCookie =

@@ -19,7 +19,8 @@ interface Replacement<Session> {
   readonly known?: Seen | undefined;
   /** What the stored session must have, for `@fastify/session`. */
   readonly generation: string | undefined;
-  draftFor(stored: Found<Session>): Draft<Session> | Promise<Draft<Session>>;
+  /** Undefined leaves the stored session as it is. */
+  draftFor(stored: Found<Session>): Promise<Draft<Session> | undefined>;
 }
 
 /** In each round, at least one of a session's overlapping saves succeeds. */
@@ -47,6 +48,7 @@ export async function replaceSession<Session extends object>(
       return undefined;
     }
     const draft = await draftFor(stored);
+    if (draft === undefined) return undefined;
     const { session, ttlMs, settlesMs } = draft;
     // A save that was sent after this one began may count as the later one. That ends a long contest,
     // but must not undo a regeneration.

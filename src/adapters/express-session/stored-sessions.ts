@@ -95,12 +95,12 @@ export class StoredSessions implements Sessions {
       if (base === undefined || ttlMs <= 0) return;
     }
     // An overlapping save may have been a logout that only cleared a field.
-    const before = base && JSON.parse(base.text).value;
+    const before = base && { value: JSON.parse(base.text).value, revision: base.revision };
     const own: SessionContent = JSON.parse(jsonText(session));
     const written = await replaceSession(this.map, {
       id,
       generation,
-      draftFor: ({ value }) => ({ ...overwriting(before, value, own), ttlMs }),
+      draftFor: (stored) => overwriting(this.map, before, stored, { session: own, ttlMs }),
     });
     // The old revision stays, because the object may still hold values that the record has lost.
     const next = base ?? written;

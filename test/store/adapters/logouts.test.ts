@@ -1,7 +1,8 @@
 /** A request that outlasts a logout must not bring the session back. */
 import { promisify } from 'node:util';
 import session from 'express-session';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { SessionMap } from '../../../src/adapters/express-session/session-map.ts';
 import { sessionStore } from '../../../src/express-session.ts';
 import { memoryStore } from '../../../src/store.ts';
 
@@ -93,6 +94,35 @@ it('a save that changes nothing does not bring back the previous user', async ()
   for (const user of [null, 'bob']) await t.set('id', Object.assign(await t.load(), { user }));
   await t.set('id', slow);
   expect(await t.get('id')).toMatchObject({ user: 'bob' });
+});
+
+it.each([undefined, 'id'])(
+  "Fastify's copy does not replace the next user (generation %s)",
+  async (generation) => {
+    const t = await loggedIn();
+    const sessions = Object(sessionStore({ Store: class {} }, t.store));
+    const slow = await new Promise<object>((resolve) =>
+      sessions.get('id', (_: unknown, found: object) => resolve({ ...found })),
+    );
+    for (const user of [null, 'bob']) await t.set('id', Object.assign(await t.load(), { user }));
+    const expected = await t.get('id');
+    for (const page of [1, 2]) {
+      await promisify(sessions.compareAndSet)('id', generation, Object.assign(slow, { page }));
+      expect(await t.get('id')).toEqual(expected);
+    }
+  },
+);
+
+it('without the history, a save brings no replaced value back', async () => {
+  const t = await loggedIn();
+  const [slow, login] = [await t.load(), await t.load()];
+  await t.set('id', Object.assign(await t.load(), { user: 'bob' }));
+  const spy = vi.spyOn(SessionMap.prototype, 'readPrevious').mockResolvedValue(undefined);
+  onTestFinished(() => spy.mockRestore());
+  await t.set('id', Object.assign(slow, { page: 1 }));
+  expect(await t.get('id')).toMatchObject({ user: 'bob' });
+  await t.set('id', Object.assign(login, { user: 'eve' }));
+  expect(await t.get('id')).toMatchObject({ user: 'eve' });
 });
 
 it.each([
