@@ -1,5 +1,6 @@
 /** What an item's journal records about one call of its handler. The stored layout must stay compatible. */
 import type { RuleBehaviour } from '../../base/behaviours.ts';
+import { stringifyJson } from '../../base/json.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 
@@ -145,6 +146,11 @@ export function sizeOfStep(step: Step): number {
   const { result, exact, failure, child, winner } = step;
   const outcome = result ?? child?.completed?.result ?? winner;
   return sizeOfRef(step) + (outcome?.length ?? 0) + (exact?.length ?? 0) + (failure?.length ?? 0);
+}
+
+/** The exact form of a result that is too large or has no JSON, such as an HTTP client's response, which has a cycle. */
+export function unstorableText(message: string): string {
+  return stringifyJson(['Unstorable', message]);
 }
 
 export const addSize = (sum: number, step: Step): number => sum + sizeOfStep(step);

@@ -53,6 +53,7 @@ import {
   type StepRef,
   sizeOfRef,
   stepRefShape,
+  unstorableText,
   wakeBatchShape,
 } from './step-record.ts';
 import { wakeHandler, wakeMsForUnseen } from './wake-ups.ts';
@@ -116,7 +117,8 @@ export const recordStep = rule({
     if (isRepeat) return copyOf(step);
     // Omit a step's result from the response: the worker that sent it already has it.
     if (step.kind !== 'step') return { ...step };
-    return { ...copyOf(step), result: undefined, ...(step.exact && { exact: '' }) };
+    const isAsSent = step.exact !== undefined && step.exact === args.exact;
+    return { ...copyOf(step), result: undefined, ...(isAsSent && { exact: '' }) };
   },
 });
 
@@ -159,7 +161,7 @@ function record(
   args: is.Infer<typeof recordShape>,
   blobs: readonly Uint8Array[],
 ): { readonly step: Step; readonly isRepeat: boolean } {
-  const { queue, claim, step: ref, durationMs, result } = args;
+  const { queue, claim, step: ref, durationMs } = args;
   const layout = openNativeQueue(view, 'write', queue, feature);
   const item = requireClaim(layout, claim);
   const { nowMs } = view;
@@ -171,16 +173,9 @@ function record(
       startWait(layout, item, journal, known, args.supersedes);
     return { step: known, isRepeat: true };
   }
-  const plainSize =
-    (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : sizeOfRef(ref));
-  // Steps often return large objects by accident. Their second form must leave room for the later steps.
-  const keepsExact =
-    args.exact &&
-    ref.kind === 'step' &&
-    (result === undefined ||
-      hasRoom(layout, item, plainSize + args.exact.length + journalSizeMax / 2));
-  const exact = keepsExact ? args.exact : undefined;
-  const size = plainSize + (exact?.length ?? 0);
+  const { result, exact } = formsToKeep(layout, item, args);
+  const refSize = known ? -(known.failure?.length ?? 0) : sizeOfRef(ref);
+  const size = refSize + (result?.length ?? 0) + (exact?.length ?? 0);
   checkRoom(layout, item, known ? undefined : 'steps', size);
   view.requireSpace(true);
   applyChanges(view, args.changes, blobs, true);
@@ -209,6 +204,28 @@ function record(
   if (step.endedMs === undefined && durationMs === 0) endStep(journal, step, nowMs, undefined);
   pageOut(layout, item, journal);
   return { step, isRepeat: false };
+}
+
+/** How much longer than twice its JSON the exact form may be in the second half of a journal. */
+const exactSpareSize = 1_024;
+
+/**
+ * Steps often return large objects by accident, whose second form must leave room for the later steps. So the
+ * second half of a journal keeps one form. The JSON never stands alone, because it would read as emptied.
+ */
+function formsToKeep(
+  layout: RecordLayout,
+  item: RecordItem,
+  { step, result, exact }: is.Infer<typeof recordShape>,
+): Pick<Step, 'result' | 'exact'> {
+  if (!exact || step.kind !== 'step') return { result };
+  if (result === undefined) return { exact };
+  const size = sizeOfRef(step) + exact.length;
+  if (hasRoom(layout, item, size + result.length + journalSizeMax / 2)) return { result, exact };
+  if (exact.length <= 2 * result.length + exactSpareSize && hasRoom(layout, item, size))
+    return { exact };
+  const text = `the run has recorded too much to keep the maps, sets or bytes in the result of step "${step.name}": return less`;
+  return { exact: unstorableText(text) };
 }
 
 /**

@@ -88,11 +88,6 @@ function encode(result: unknown, lengthMax: number, standIn?: string): string | 
   return isNeeded ? text : undefined;
 }
 
-/** Stands for a result that is too large or has no JSON, such as an HTTP client's response, which has a cycle. */
-export function unstorableText(message: string): string {
-  return stringifyJson(['Unstorable', message]);
-}
-
 /** A handler that ignores the result goes on, and one that uses it fails. */
 function unreadable(message: string, onRead: (error: Error) => void): object {
   const fail = (): never => {

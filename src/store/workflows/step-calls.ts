@@ -6,6 +6,7 @@ import { shortened } from '../../base/quoting.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import type { LateStep } from '../../primitives/queue/wind-down.ts';
 import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/workflow/journal.ts';
+import { unstorableText } from '../../primitives/workflow/step-record.ts';
 import { recordResult, recordStep, rivalsMax } from '../../primitives/workflow/steps.ts';
 import {
   failStep,
@@ -23,7 +24,7 @@ import { OutputWriter } from '../output/output-writer.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import type { Call } from './branch.ts';
-import { exactText, plainText, unstorableText } from './exact-result.ts';
+import { exactText, plainText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';
 import { hasPushes } from './push-backups.ts';
 import { recordFailure } from './recorded-failure.ts';
@@ -301,8 +302,6 @@ export class StepCalls {
       });
       if (step !== undefined && step.failure === undefined) {
         writer.keep();
-        if (exact !== undefined && step.exact === undefined)
-          this.#reportInexact(call, 'the run has recorded too much');
         // Returns only what was recorded, so that a replay sees the same.
         step = { ...step, result, exact: step.exact === '' ? exact : step.exact };
       }
@@ -337,21 +336,17 @@ export class StepCalls {
     // A character can take three bytes, and the command needs some room too.
     const roomLength = (cluster.requestBytesMax - buffer.addedBytes) / 4 - json.length;
     const lengthMax = Math.min(stepResultSizeMax, Math.floor(roomLength));
+    let exact: string | undefined;
     try {
-      const exact = exactText(value, lengthMax, call.ref.name);
-      const subject = "keeping the maps, sets, bytes and NaN in a step's result";
-      return exact !== undefined && cluster.mayUse('exact-results', subject) ? exact : undefined;
-    } catch (error) {
-      return void this.#reportInexact(call, String(error));
+      exact = exactText(value, lengthMax, call.ref.name);
+    } catch (cause) {
+      const reason = shortened(String(Object(cause).message), 1_024);
+      exact = unstorableText(
+        `the result of step "${call.ref.name}" cannot be kept with its maps, sets and bytes: return less (${reason})`,
+      );
     }
-  }
-
-  #reportInexact({ ref }: Call, reason: string): void {
-    const { context, logFields } = this.#link.host;
-    context.core.logger.warn(
-      { ...logFields, step: ref.name, reason },
-      "a step's result is recorded as plain JSON, which empties its maps, sets and bytes: return less",
-    );
+    const subject = "keeping the maps, sets, bytes and NaN in a step's result";
+    return exact !== undefined && cluster.mayUse('exact-results', subject) ? exact : undefined;
   }
 
   async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {

@@ -70,8 +70,21 @@ it.each([
   }
 });
 
-it('falls back to JSON if the exact form would fill the journal', async () => {
-  expect((await record(new Set(['x'.repeat(250_000)]), 140)).seen).toStrictEqual([{}, {}]);
+it('a result is unreadable instead of empty if its sets would fill the journal', async () => {
+  const { seen } = await record(new Set(['x'.repeat(250_000)]), 140);
+  expect(seen.length).toBe(2);
+  for (const result of seen) expect(() => Object(result).size).toThrow('has recorded too much');
+});
+
+it('a large journal keeps the maps, sets and bytes of an ordinary result', async () => {
+  const value = { text: 'x'.repeat(250_000), prices: new Map([[1, Buffer.from('a')]]) };
+  expect(await record(value, 36)).toStrictEqual({ seen: [value, value], plain: undefined });
+});
+
+it('bytes that are too large are unreadable instead of empty', async () => {
+  const { seen } = await record({ file: new ArrayBuffer(300_000) });
+  expect(seen.length).toBe(2);
+  for (const result of seen) expect(() => Object(result).file).toThrow('the result of step "s"');
 });
 
 it('a result that is too large may be ignored, and stays unreadable in a large journal', async () => {
