@@ -18,6 +18,8 @@ export interface LockScope {
   /** The job in whose context it was opened. */
   readonly job: Work | undefined;
   hasSettled: boolean;
+  /** Resolves once `hasSettled` is set. */
+  readonly settled: Promise<void>;
   /** Releases the lock. `onSettled` is called if its callback settles after all. */
   abandon(onSettled: () => void): void;
 }
@@ -37,6 +39,7 @@ interface AsyncContexts {
   /** The part of AsyncLocalStorage that is used. */
   readonly storage: {
     run<Result>(context: HandlerContext, callback: () => Result): Result;
+    enterWith(context: HandlerContext): void;
     getStore(): HandlerContext | undefined;
   };
   bind<Args extends unknown[], Result>(
@@ -72,6 +75,13 @@ class HandlerContexts {
   /** Runs a part of the calling handler. */
   extend<Result>(changes: HandlerContext, callback: () => Result): Result {
     return this.enter({ ...this.current, ...changes }, callback);
+  }
+
+  /** Gives the rest of this synchronous run, and what it starts, a copy of its context. */
+  fork(): HandlerContext {
+    const copy = { ...this.current };
+    this.#storage?.enterWith(copy);
+    return copy;
   }
 
   /** Runs what a handler may start but does not own, such as a worker or a listener. */

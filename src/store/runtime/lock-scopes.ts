@@ -23,7 +23,14 @@ export function inLockScope<Result>(work: () => Result | Promise<Result>): Promi
       reject(abandoned);
     };
     const { locks, work: caller } = handlerContext.current;
-    const scope = { number: ++scopes.opened, job: caller?.job, hasSettled: false, abandon };
+    const { promise: settled, resolve: noteSettled } = Promise.withResolvers<void>();
+    const scope = {
+      number: ++scopes.opened,
+      job: caller?.job,
+      hasSettled: false,
+      settled,
+      abandon,
+    };
     // A loop that restarts itself from inside its lock would otherwise collect scopes forever.
     const outer = locks?.filter(({ hasSettled }) => !hasSettled) ?? [];
     void handlerContext
@@ -31,23 +38,30 @@ export function inLockScope<Result>(work: () => Result | Promise<Result>): Promi
       .then(resolve, reject)
       .then(() => {
         scope.hasSettled = true;
+        noteSettled();
         afterAbandon?.();
       });
   });
 }
 
-/** Whether a pool has run `job`'s callback in the context of the job that opened the scope. */
-export const isBorrowed = (scope: LockScope, job: Work): boolean => (scope.job ?? job) !== job;
+/** Whether a pool has run `job`'s callback in the context of the job or request that opened the scope. */
+export const isBorrowed = (scope: LockScope, job: Work): boolean => scope.job !== job;
 
 /**
  * The scopes around a call of `job` that were opened after scope number `since`. A borrowed one is either the
- * other job's, or was opened by the pooled callback. It is that callback's if it outlasts the other job.
+ * lender's, or was opened by the pooled callback. It is that callback's if it outlasts a lending job.
+ * A request has no visible end, so a scope that was opened outside any job is never abandoned.
  */
 export function enclosingLocks(job: Work, since: number): LockScope[] {
   const newer = handlerContext.current.locks?.filter(({ number }) => number > since) ?? [];
-  return newer.map((scope) =>
-    isBorrowed(scope, job)
-      ? { ...scope, abandon: (onSettled) => scope.job!.whenEnded(() => scope.abandon(onSettled)) }
-      : scope,
-  );
+  return newer.map((scope) => {
+    if (!isBorrowed(scope, job)) return scope;
+    return {
+      ...scope,
+      get hasSettled() {
+        return scope.hasSettled;
+      },
+      abandon: (onSettled) => scope.job?.whenEnded(() => scope.abandon(onSettled)),
+    };
+  });
 }

@@ -484,10 +484,11 @@ export class StepRunner {
     this.state.check();
   }
 
-  /** While a step's callback keeps the run from suspending, watches for events and children. */
+  /** While a step's callback or a lock keeps the run from suspending, watches for events and children. */
   #listen(): void {
     if (this.open.listening === 0) return;
-    const isNeeded = () => this.callbacks.isBusy && this.state.mayStart && this.open.listening > 0;
+    const staysAwake = () => this.callbacks.isBusy || this.state.doubtfulLock !== undefined;
+    const isNeeded = () => staysAwake() && this.state.mayStart && this.open.listening > 0;
     this.records.listen(isNeeded, this.state.over);
   }
 }
