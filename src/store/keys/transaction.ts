@@ -12,6 +12,7 @@ import { Deadline, type Limits } from '../backends/calls/deadline.ts';
 import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
+import { answerPush } from '../runtime/interruptions.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
 import { decoded } from './formats.ts';
 import type { Part, Parted } from './part.ts';
@@ -179,7 +180,8 @@ export async function transact<Value, Given, Result>(
       const { updated } = attempt;
       const args = { changes, holding, unchanged, counters, completion };
       const mayCommit = runs > 1 || !retryTurns.mustQueue(updated);
-      if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value) return result;
+      if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value)
+        return answerPush(clock, attempt.writes.directPush, Promise.resolve(result));
       defaultLeftMs -= clock.monotonicMs() - sentMs;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {

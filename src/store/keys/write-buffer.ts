@@ -14,7 +14,7 @@ import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import type { HandlerContext } from '../runtime/handler-context.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
-import { notePush } from '../runtime/interruptions.ts';
+import { beginPush, type DirectPush, noteOwnPush } from '../runtime/interruptions.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
 import { DerivedIds, type Origin } from './derived-ids.ts';
 import { encodeValue, text } from './formats.ts';
@@ -105,6 +105,8 @@ export class WriteBuffer {
   origin: (() => Origin | undefined) | undefined;
   /** The handler that these are the `writes` of. */
   owner: HandlerContext | undefined;
+  /** Without an owner, the first push that may be a stopped job's follow-up. */
+  directPush: DirectPush | undefined;
   #ids: DerivedIds | undefined;
   readonly #core: Core;
   readonly #spareOperations: number;
@@ -161,7 +163,8 @@ export class WriteBuffer {
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
-        notePush(prepared.push.queue, this.owner);
+        if (this.owner !== undefined) noteOwnPush(this.owner);
+        else this.directPush ??= beginPush(prepared.push.queue);
         return prepared.id;
       },
       publish: (topic, value) => {

@@ -53,7 +53,7 @@ import {
 import { followOutput, outputSoFar } from '../output/output-reader.ts';
 import type { OutputOptions, OutputReader, OutputSoFar } from '../output/types.ts';
 import type { Core } from '../runtime/core.ts';
-import { notePush } from '../runtime/interruptions.ts';
+import { answerPush, beginPush } from '../runtime/interruptions.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -137,8 +137,8 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const context = this.#context;
         const described = describePush(context, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
-        notePush(context.queue);
-        return new PendingPush(context, described, options).start(body, this.#settings);
+        const pushing = new PendingPush(context, described, options).start(body, this.#settings);
+        return answerPush(context.core.clock, beginPush(context.queue), pushing);
       }),
     );
   }
@@ -166,7 +166,8 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const { value, ...itemOptions } = item;
         return writes.push<Given>(this, value, itemOptions);
       });
-      return this.#pushAll(ids, buffer.encode(), options);
+      const pushing = this.#pushAll(ids, buffer.encode(), options);
+      return answerPush(core.clock, buffer.directPush, pushing);
     };
     return core.startCall('value', () => tracePush(this.name, start));
   }

@@ -7,7 +7,7 @@ import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { encodeForCall, type Format } from '../keys/formats.ts';
 import type { ItemOptions } from '../keys/item-options.ts';
-import { notePush } from '../runtime/interruptions.ts';
+import { answerPush, beginPush } from '../runtime/interruptions.ts';
 import { fenceOf, writeOptionNames } from '../runtime/options.ts';
 import { describeEvent } from './describe-event.ts';
 import type { StoredSettings } from './stored-settings.ts';
@@ -41,14 +41,15 @@ export async function sendOrStartRun(
   const event = describeEvent(queue, given, options);
   // A run may send an event to itself, which is no push of its own id.
   const { push } = describePush(context, { ...options, id: idText(given[0]), ifExists: 'ignore' });
-  notePush(queue);
+  const direct = beginPush(queue);
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
   const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.
   const blobs = [ArrayBuffer.isView(encoding) ? encoding : await encoding];
-  return new Promise((resolve, reject) => {
+  const sending = new Promise<SendOutcome>((resolve, reject) => {
     const proceed = (): void =>
       resolve(core.executor.run(sendOrStart, args, options, blobs).then(({ value }) => value));
     settings.before({ proceed, reject }, options, { rule: sendOrStart, args, blobs }, [push]);
   });
+  return answerPush(core.clock, direct, sending);
 }

@@ -6,20 +6,46 @@
  *     await sendAll();                                      // never looked, so it is done
  *
  * A follow-up is a push after the handler last saw the stop. An earlier one is part of its ordinary work.
- * The async context alone does not show who pushes, because a pool runs others' callbacks in it.
+ * The async context does not show who pushes, because a pool runs others' callbacks in it. So a push
+ * without the handler's `writes` counts only once it has succeeded, and if one of its ends is the handler's:
+ *
+ * - It began in the synchronous run that read the signal.
+ * - It went to the job's own queue, and its answer alone made the handler return.
  */
+import type { Clock } from '../../ports/clock.ts';
 import { type HandlerContext, handlerContext } from './handler-context.ts';
 import type { Work } from './work.ts';
 
-/** The jobs, `once()` calls and steps that have seen a stop, and have pushed nothing since. */
-const sawStop = new WeakSet<object>();
-/** The jobs in which a listener has seen it. That may belong to any of their steps or `once()` calls. */
-const sawStopAnywhere = new WeakSet<Work>();
-/** The contexts that have seen it, and have not yielded since. */
-const justSaw = new WeakSet<HandlerContext>();
+/** One look at the signal. The next look replaces it. */
+interface Sighting {
+  isFollowedUp: boolean;
+  /** All code that runs now continues from the answer to a push. */
+  isAnswering: boolean;
+}
+
+/** A push without a handler's `writes`, in the context of a job that has seen a stop. */
+export interface DirectPush {
+  readonly sightings: readonly Sighting[];
+  readonly isByReader: boolean;
+}
+
+/** By job, `once()` call and step. */
+const latest = new WeakMap<object, Sighting>();
+/** By job, those of a listener. That may belong to any of its steps or `once()` calls. */
+const latestAnywhere = new WeakMap<Work, Sighting>();
+/** The context of the synchronous run that has just read a signal. */
+let reading: HandlerContext | undefined;
+
+const newSighting = (): Sighting => ({ isFollowedUp: false, isAnswering: false });
 
 const partsOf = ({ work, call }: HandlerContext): object[] =>
   [work, work?.job, call?.step].filter((part) => part !== undefined);
+
+function sightingsOf(job: Work, pushers: readonly HandlerContext[]): Sighting[] {
+  const parts = pushers.filter(({ work }) => work?.job === job).flatMap(partsOf);
+  const found = [latestAnywhere.get(job), ...parts.map((part) => latest.get(part))];
+  return found.filter((sighting) => sighting !== undefined);
+}
 
 /** @param owner the handler to which the signal was given */
 export function noteStopSeen(owner: HandlerContext): void {
@@ -28,27 +54,67 @@ export function noteStopSeen(owner: HandlerContext): void {
   const reader = handlerContext.current;
   const isReaderKnown = reader.work?.job === job;
   for (const part of [...partsOf(owner), ...(isReaderKnown ? partsOf(reader) : [])])
-    sawStop.add(part);
-  if (isReaderKnown && !justSaw.has(reader)) {
-    justSaw.add(reader);
-    void Promise.resolve().then(() => justSaw.delete(reader));
+    latest.set(part, newSighting());
+  if (isReaderKnown && reading !== reader) {
+    // Microtasks that are already queued have the old context, and later ones run after this one.
+    const own = handlerContext.fork();
+    reading = own;
+    void Promise.resolve().then(() => {
+      if (reading === own) reading = undefined;
+    });
   }
   if (!isReaderKnown && owner.work === job && owner.call?.step === undefined)
-    sawStopAnywhere.add(job);
+    latestAnywhere.set(job, newSighting());
 }
 
-/** @param owner the handler whose `writes` take the push; undefined for a direct one */
-export function notePush(queue: string, owner?: HandlerContext): void {
+/** @param owner the handler whose `writes` take the push */
+export function noteOwnPush(owner: HandlerContext): void {
+  const job = owner.work?.job;
+  if (job === undefined || !latest.has(job)) return;
+  for (const sighting of sightingsOf(job, [owner, handlerContext.current]))
+    sighting.isFollowedUp = true;
+}
+
+/** Undefined if the push that begins now cannot be a follow-up. Pass the result to {@link answerPush}. */
+export function beginPush(queue: string): DirectPush | undefined {
   const caller = handlerContext.current;
-  const job = (owner ?? caller).work?.job;
-  if (job === undefined || !sawStop.has(job)) return;
-  if (owner === undefined && job.init.item?.queue !== queue && !justSaw.has(caller)) return;
-  for (const pusher of [owner, caller])
-    if (pusher?.work?.job === job) for (const part of partsOf(pusher)) sawStop.delete(part);
-  sawStopAnywhere.delete(job);
+  const job = caller.work?.job;
+  if (job === undefined || !latest.has(job)) return undefined;
+  const isByReader = caller === reading;
+  if (!isByReader && job.init.item?.queue !== queue) return undefined;
+  return { sightings: sightingsOf(job, [caller]), isByReader };
 }
 
-/** @param part the job itself, or one of its steps or `once()` calls */
+/** Passes on the answer to a push, and notes whether it was a follow-up. */
+export function answerPush<Answer>(
+  clock: Clock,
+  push: DirectPush | undefined,
+  answering: Promise<Answer>,
+): Promise<Answer> {
+  if (push === undefined) return answering;
+  const set = (changes: Partial<Sighting>): void => {
+    for (const sighting of push.sightings) Object.assign(sighting, changes);
+  };
+  return answering.then(async (answer) => {
+    if (push.isByReader) set({ isFollowedUp: true });
+    else {
+      // Only the answer's continuations run between these two callbacks, and no other reply of its batch.
+      await new Promise<void>((resolve) => {
+        clock.endOfTurn(() => resolve(set({ isAnswering: true })));
+        clock.endOfTurn(() => set({ isAnswering: false }));
+      });
+    }
+    return answer;
+  });
+}
+
+const isOpen = (sighting: Sighting | undefined): boolean =>
+  sighting !== undefined && !sighting.isFollowedUp && !sighting.isAnswering;
+
+/**
+ * Call it as soon as the handler has returned.
+ * @param part the job itself, or one of its steps or `once()` calls
+ */
 export function wasCutShort(part: object, job: Work): boolean {
-  return sawStop.has(part) || (sawStopAnywhere.has(job) && !job.hasSettled);
+  return isOpen(latest.get(part)) || (isOpen(latestAnywhere.get(job)) && !job.hasSettled);
 }

@@ -188,6 +188,102 @@ it.each(['a request', 'a job'])(
   },
 );
 
+type Push = (t: Rig) => Promise<unknown>;
+
+describe.each<[string, Push]>([
+  ['push()', (t) => t.queue.push('rest', { id: 'rest' })],
+  ['pushMany()', (t) => t.queue.pushMany([{ value: 'rest', id: 'rest' }])],
+  ['a transaction', (t) => t.store.transaction((txn) => txn.push(t.queue, 'rest', { id: 'rest' }))],
+])('a follow-up by %s', (_, push) => {
+  it.each<[string, string, Body]>([
+    [
+      'is made on reading the signal',
+      'completed',
+      async (t, signal) => {
+        while (!signal.aborted) await t.sleep(100);
+        await push(t);
+        await t.sleep(100);
+      },
+    ],
+    [
+      'is made on reading the signal in a lock',
+      'completed',
+      (t, signal) =>
+        t.store.lock('l', async () => {
+          while (!signal.aborted) await t.sleep(100);
+          await push(t);
+        }),
+    ],
+    ['ends the handler', 'completed', (t, signal) => loop(t, signal).then(() => push(t))],
+    ['ends a catch', 'completed', (t, signal) => whenAborted(signal).catch(() => push(t))],
+    [
+      'comes before another look at the signal',
+      'waiting',
+      (t, signal) =>
+        whenAborted(signal)
+          .catch(() => push(t))
+          .then(() => signal.aborted),
+    ],
+  ])('that %s leaves the job %s', async (_, state, body) => {
+    const t = rig();
+    const stop = new AbortController();
+    void t.queue.work((_, { signal }) => body(t, signal), { signal: stop.signal });
+    await t.queue.push(1, { id: 'job' });
+    await stopSoon(t, () => stop.abort());
+    expect((await t.remote.get('job'))?.state).toBe(state);
+    expect((await t.remote.get('rest'))?.state).toBe('waiting');
+  });
+});
+
+it('a push that fails is no follow-up', async () => {
+  const t = rig();
+  void t.queue.work(async (_, { signal }) => {
+    while (!signal.aborted) await t.sleep(100);
+    await t.queue.push(2, { id: 'job', ifExists: 'throw' }).catch(() => {});
+  });
+  await t.queue.push(1, { id: 'job' });
+  await stopSoon(t);
+  expect((await t.remote.get('job'))?.state).toBe('waiting');
+});
+
+/** Runs one task at a time, and starts each in the async context of the one before. */
+function newPool() {
+  const tasks: (() => Promise<void>)[] = [];
+  const drain = async (): Promise<void> => {
+    for (; tasks.length > 0; tasks.shift()) await tasks[0]!();
+  };
+  return (task: () => Promise<unknown>) =>
+    new Promise((resolve) => {
+      if (tasks.push(async () => resolve(await task())) === 1) void drain();
+    });
+}
+
+it.each<[string, (t: Rig) => unknown]>([
+  ['returns', () => {}],
+  ['waits', (t) => t.sleep(100)],
+  ['writes', (t) => t.store.put('progress', 'half')],
+])("a pool's push to the queue of a stopped job that %s is no follow-up", async (_, cleanUp) => {
+  for (const sees of ['in the pool', 'after it', 'by a listener']) {
+    const t = rig();
+    const [pool, stop] = [newPool(), new AbortController()];
+    void t.queue.work(
+      async (_, { signal }) => {
+        if (sees === 'by a listener') signal.onabort = () => {};
+        await pool(() => t.sleep(1_500).then(() => sees === 'in the pool' && signal.aborted));
+        if (sees === 'after it') t.seen.push(signal.aborted);
+        await cleanUp(t);
+      },
+      { signal: stop.signal },
+    );
+    await t.queue.push(1, { id: 'job' });
+    await t.pass(100);
+    void pool(() => t.queue.push(2, { id: 'other' }));
+    await stopSoon(t, () => stop.abort());
+    const states = [await t.remote.get('job'), await t.remote.get('other')].map((it) => it?.state);
+    expect(states, sees).toEqual(['waiting', 'waiting']);
+  }
+});
+
 it('a step that finishes beside one that saw the stop is recorded', async () => {
   const t = rig();
   const work = (store: Store, body: Body) =>
