@@ -9,9 +9,9 @@
 import { jsonText } from '../../store/keys/formats.ts';
 import type { BusySessions } from './busy-sessions.ts';
 import { FieldUse, untracked } from './field-use.ts';
-import { overwriting } from './logouts.ts';
 import { changedFields, merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
+import { overwriting } from './overwriting.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
 import type { Found, Seen, SessionMap } from './session-map.ts';
 import { contentsOf } from './stamp.ts';

@@ -5,7 +5,7 @@ import { jsonText } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
 import { takeLoaded } from './load-links.ts';
-import { overwriting } from './logouts.ts';
+import { overwriting } from './overwriting.ts';
 import { replaceSession } from './replace.ts';
 import { type Seen, SessionMap } from './session-map.ts';
 

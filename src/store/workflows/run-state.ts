@@ -103,11 +103,16 @@ export class RunState {
     return this.#parts.open.active > 0 || this.#driver.hasTurns();
   }
 
+  /** Whether a step's callback or a lock keeps it from suspending. */
+  get staysAwake(): boolean {
+    return this.mayStart && (this.#parts.callbacks.isBusy || this.#doubtfulLock !== undefined);
+  }
+
   /**
    * A lock around a parked call that may be a request's. Suspending would have to release it, which breaks
    * that request's exclusion, or else leave it held forever if it is the handler's.
    */
-  get doubtfulLock(): Call['locks'][number] | undefined {
+  get #doubtfulLock(): Call['locks'][number] | undefined {
     for (const { locks } of this.#parts.open.enclosed)
       for (const lock of locks) if (lock.job === undefined && !lock.hasSettled) return lock;
     return undefined;
@@ -244,7 +249,7 @@ export class RunState {
     if (phase.name !== 'running') return this.#finish();
     if (open.held.size > 0) this.#cancelIdle = rules.watchHeld();
     if (this.#cancelIdle !== undefined || open.parked.size === 0) return;
-    const lock = this.mayStart && this.#releaseMs === undefined ? this.doubtfulLock : undefined;
+    const lock = this.mayStart && this.#releaseMs === undefined ? this.#doubtfulLock : undefined;
     if (lock !== undefined) return void lock.settled.then(() => this.isRunning && this.check());
     const { clock } = this.#host.context.core;
     const idleMs = clock.monotonicMs();

@@ -487,8 +487,7 @@ export class StepRunner {
   /** While a step's callback or a lock keeps the run from suspending, watches for events and children. */
   #listen(): void {
     if (this.open.listening === 0) return;
-    const staysAwake = () => this.callbacks.isBusy || this.state.doubtfulLock !== undefined;
-    const isNeeded = () => staysAwake() && this.state.mayStart && this.open.listening > 0;
+    const isNeeded = () => this.state.staysAwake && this.open.listening > 0;
     this.records.listen(isNeeded, this.state.over);
   }
 }
