@@ -7,9 +7,10 @@
  *
  * A follow-up is a push after the handler last saw the stop. An earlier one is part of its ordinary work.
  * The async context does not show who pushes, because a pool runs others' callbacks in it. So a push
- * without the handler's `writes` counts only once it has succeeded, and if one of its ends is the handler's:
+ * without the handler's `writes` counts only if it does not fail, and is tied to the handler:
  *
  * - It began in the synchronous run that read the signal.
+ * - It went to the job's own queue, from code that continues that run.
  * - It went to the job's own queue, and its answer alone made the handler return.
  */
 import type { Clock } from '../../ports/clock.ts';
@@ -18,7 +19,8 @@ import type { Work } from './work.ts';
 
 /** One look at the signal. The next look replaces it. */
 interface Sighting {
-  isFollowedUp: boolean;
+  /** Pushes that have begun and not failed. */
+  followUps: number;
   /** All code that runs now continues from the answer to a push. */
   isAnswering: boolean;
 }
@@ -35,8 +37,10 @@ const latest = new WeakMap<object, Sighting>();
 const latestAnywhere = new WeakMap<Work, Sighting>();
 /** The context of the synchronous run that has just read a signal. */
 let reading: HandlerContext | undefined;
+/** The contexts of code that continues such a run. A pool that was already busy has none of them. */
+const readers = new WeakSet<HandlerContext>();
 
-const newSighting = (): Sighting => ({ isFollowedUp: false, isAnswering: false });
+const newSighting = (): Sighting => ({ followUps: 0, isAnswering: false });
 
 const partsOf = ({ work, call }: HandlerContext): object[] =>
   [work, work?.job, call?.step].filter((part) => part !== undefined);
@@ -59,6 +63,7 @@ export function noteStopSeen(owner: HandlerContext): void {
     // Microtasks that are already queued have the old context, and later ones run after this one.
     const own = handlerContext.fork();
     reading = own;
+    readers.add(own);
     void Promise.resolve().then(() => {
       if (reading === own) reading = undefined;
     });
@@ -71,8 +76,7 @@ export function noteStopSeen(owner: HandlerContext): void {
 export function noteOwnPush(owner: HandlerContext): void {
   const job = owner.work?.job;
   if (job === undefined || !latest.has(job)) return;
-  for (const sighting of sightingsOf(job, [owner, handlerContext.current]))
-    sighting.isFollowedUp = true;
+  for (const sighting of sightingsOf(job, [owner, handlerContext.current])) sighting.followUps += 1;
 }
 
 /** Undefined if the push that begins now cannot be a follow-up. Pass the result to {@link answerPush}. */
@@ -80,9 +84,8 @@ export function beginPush(queue: string): DirectPush | undefined {
   const caller = handlerContext.current;
   const job = caller.work?.job;
   if (job === undefined || !latest.has(job)) return undefined;
-  const isByReader = caller === reading;
-  if (!isByReader && job.init.item?.queue !== queue) return undefined;
-  return { sightings: sightingsOf(job, [caller]), isByReader };
+  if (caller !== reading && job.init.item?.queue !== queue) return undefined;
+  return { sightings: sightingsOf(job, [caller]), isByReader: readers.has(caller) };
 }
 
 /** Passes on the answer to a push, and notes whether it was a follow-up. */
@@ -92,24 +95,30 @@ export function answerPush<Answer>(
   answering: Promise<Answer>,
 ): Promise<Answer> {
   if (push === undefined) return answering;
-  const set = (changes: Partial<Sighting>): void => {
-    for (const sighting of push.sightings) Object.assign(sighting, changes);
+  const { sightings } = push;
+  if (push.isByReader) {
+    // It counts at once, because a handler may return without awaiting it.
+    for (const sighting of sightings) sighting.followUps += 1;
+    return answering.catch((error: unknown) => {
+      for (const sighting of sightings) sighting.followUps -= 1;
+      throw error;
+    });
+  }
+  const setAnswering = (isAnswering: boolean): void => {
+    for (const sighting of sightings) sighting.isAnswering = isAnswering;
   };
   return answering.then(async (answer) => {
-    if (push.isByReader) set({ isFollowedUp: true });
-    else {
-      // Only the answer's continuations run between these two callbacks, and no other reply of its batch.
-      await new Promise<void>((resolve) => {
-        clock.endOfTurn(() => resolve(set({ isAnswering: true })));
-        clock.endOfTurn(() => set({ isAnswering: false }));
-      });
-    }
+    // Only the answer's continuations run between these two callbacks, and no other reply of its batch.
+    await new Promise<void>((resolve) => {
+      clock.endOfTurn(() => resolve(setAnswering(true)));
+      clock.endOfTurn(() => setAnswering(false));
+    });
     return answer;
   });
 }
 
 const isOpen = (sighting: Sighting | undefined): boolean =>
-  sighting !== undefined && !sighting.isFollowedUp && !sighting.isAnswering;
+  sighting?.followUps === 0 && !sighting.isAnswering;
 
 /**
  * Call it as soon as the handler has returned.

@@ -214,6 +214,16 @@ describe.each<[string, Push]>([
           await push(t);
         }),
     ],
+    [
+      'is made between other calls, after reading the signal',
+      'completed',
+      async (t, signal) => {
+        while (!signal.aborted) await t.sleep(100);
+        await t.store.put('progress', 'half');
+        await push(t);
+        await t.sleep(100);
+      },
+    ],
     ['ends the handler', 'completed', (t, signal) => loop(t, signal).then(() => push(t))],
     ['ends a catch', 'completed', (t, signal) => whenAborted(signal).catch(() => push(t))],
     [
@@ -233,6 +243,18 @@ describe.each<[string, Push]>([
     expect((await t.remote.get('job'))?.state).toBe(state);
     expect((await t.remote.get('rest'))?.state).toBe('waiting');
   });
+});
+
+it('a follow-up need not be awaited', async () => {
+  const t = rig();
+  void t.queue.work(async (_, { signal }) => {
+    while (!signal.aborted) await t.sleep(100);
+    void t.queue.push(2, { id: 'rest' });
+  });
+  await t.queue.push(1, { id: 'job' });
+  await stopSoon(t);
+  const states = [await t.remote.get('job'), await t.remote.get('rest')].map((it) => it?.state);
+  expect(states).toEqual(['completed', 'waiting']);
 });
 
 it('a push that fails is no follow-up', async () => {
