@@ -14,12 +14,19 @@ export interface Base {
   readonly revision: number;
 }
 
+/** A version of the session in which another request has cleared values. */
+interface Clearing {
+  readonly value: object;
+  readonly isOfLists: boolean;
+}
+
 type Path = readonly string[];
 type History = Pick<SessionMap<object>, 'readPrevious'>;
 
 /**
  * What a request saves in place of overlapping saves, which may include a logout. Undefined if it saves nothing.
  * After a logout and a login, none of its changes apply, because they were meant for the previous user.
+ * A save that may be a logout itself is never dropped: it leaves cleared whatever the others have cleared.
  */
 export async function overwriting(
   history: History,
@@ -32,35 +39,48 @@ export async function overwriting(
     return { session: { ...stored.value, cookie: Object(own).cookie }, ttlMs };
   const loaded = { ...base?.value, cookie: undefined };
   const mayLogOut = removesValue(loaded, own);
-  if (base && (await wasRefilled(history, { ...base, value: loaded }, stored, own)))
+  const clearings = base ? await refilled(history, { ...base, value: loaded }, stored, own) : [];
+  if (clearings === undefined)
     return mayLogOut ? { session: own, ttlMs: 0, fields: [] } : undefined;
+  // Carts and flash messages are emptied and refilled all the time, so a list is no sign of a login.
+  if (!mayLogOut && clearings.some(({ isOfLists }) => !isOfLists)) return undefined;
+  let session: unknown = own;
+  for (const { value } of [...clearings, stored]) session = keepingCleared(loaded, value, session);
   // With no fields, a save never gives way to a later one.
-  const fields = mayLogOut ? [] : undefined;
-  return { session: keepingCleared(loaded, stored.value, own) as object, ttlMs, fields };
+  return { session: session as object, ttlMs, fields: mayLogOut ? [] : undefined };
 }
 
-/** Whether other requests have cleared one of the base's values, set it again, and left the session different. */
-async function wasRefilled(
+/**
+ * The missed saves that cleared one of the base's values, which has been set again since.
+ * Undefined if the history is gone, and the save would bring a replaced value back.
+ */
+async function refilled(
   history: History,
   base: Base,
   stored: Found<object>,
   own: object,
-): Promise<boolean> {
-  const paths = filledPaths(base.value, stored.value, []);
-  const replaced = paths.filter((path) => !isSameAt(path, base.value, stored.value));
-  if (replaced.length === 0) return false;
+): Promise<Clearing[] | undefined> {
+  const isList = (path: Path): boolean => Array.isArray(valueAt(base.value, path));
+  const isUntouched = (path: Path): boolean => isSameAt(path, base.value, own);
+  const filled = filledPaths(base.value, stored.value, []);
+  const replaced = filled.filter((path) => !isSameAt(path, base.value, stored.value));
+  if (replaced.length === 0) return [];
+  // A request that has changed a list keeps its own version of it.
+  const paths = filled.filter((path) => !isList(path) || isUntouched(path));
+  const clearings: Clearing[] = [];
   let newer = stored;
   for (let left = versionsMax; left > 0; left--) {
-    if (newer.seen.revision <= base.revision) return false;
+    if (newer.seen.revision <= base.revision) return clearings;
     const older = await history.readPrevious(newer.seen);
     if (older === undefined) break;
-    const isCleared = (path: Path): boolean =>
-      isBlank(valueAt(newer.value, path)) && !isBlank(valueAt(older.value, path));
-    if (paths.some(isCleared)) return true;
+    const cleared = paths.filter(
+      (path) => isBlank(valueAt(newer.value, path)) && !isBlank(valueAt(older.value, path)),
+    );
+    if (cleared.length > 0)
+      clearings.push({ value: newer.value, isOfLists: cleared.every(isList) });
     newer = older;
   }
-  // Without the history, assume it wherever the save would bring an old value back.
-  return replaced.some((path) => isSameAt(path, base.value, own));
+  return replaced.some(isUntouched) ? undefined : clearings;
 }
 
 /** Where both have a value. */

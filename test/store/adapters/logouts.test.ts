@@ -113,6 +113,25 @@ it.each([undefined, 'id'])(
   },
 );
 
+it.each<[string, unknown[], unknown, unknown]>([
+  ['shows a message', ['saved', null, 'sent'], null, null],
+  ['shows a list of messages', [['saved'], [], ['sent']], [], []],
+  ['ignores a list of messages', [{ info: ['a'] }, {}, { info: ['b'] }], { info: ['a'] }, {}],
+  ['adds to a cart', [['a'], [], ['b']], ['a', 'c'], ['a', 'c']],
+  ['removes from a cart', [['a', 'b'], [], ['c']], ['a'], ['a']],
+])('a request that %s is saved after a refill', async (_, [first, ...later], own, expected) => {
+  const t = await loggedIn();
+  await t.set('id', Object.assign(t.first, { field: first }));
+  const slow = await t.load();
+  for (const field of later) await t.set('id', Object.assign(await t.load(), { field }));
+  await t.set('id', Object.assign(slow, { field: own, order: 7 }));
+  expect({ ...(await t.get('id')), cookie: undefined }).toEqual({
+    user: 'ada',
+    field: expected,
+    order: 7,
+  });
+});
+
 it('without the history, a save brings no replaced value back', async () => {
   const t = await loggedIn();
   const [slow, login] = [await t.load(), await t.load()];

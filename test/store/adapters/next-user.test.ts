@@ -87,7 +87,19 @@ describe.each([
 
   it('a slow logout still logs out', async () => {
     const logOut: Handler = (data) => Object.assign(data, { user: null });
-    expect(await outcome([{ views: 0 }, { views: 2 }], logOut)).toEqual({});
+    expect(await outcome([{ views: 0 }, { views: 2 }], logOut)).toEqual({
+      user: null,
+      views: 0,
+    });
+  });
+
+  it('a request that clears a field brings neither the previous user back, nor its changes to the next', async () => {
+    const slowly: Handler = (data) => Object.assign(data, { views: 0, isVerified: true });
+    expect(await outcome([{ user: null }, bob, { views: 0 }, { views: 2 }], slowly)).toEqual({
+      user: null,
+      views: 0,
+      isVerified: true,
+    });
   });
 
   it('without a logout, the later save wins', async () => {
