@@ -29,8 +29,8 @@ export function plainText(result: unknown): string {
 }
 
 /**
- * Undefined if JSON keeps as much. If the form is too long, as that of a cycle is, the maps and sets in it
- * become unreadable instead of empty.
+ * Undefined if JSON keeps as much. If the form is too long, as that of a cycle is, the maps, sets and
+ * raw bytes in it become unreadable instead of empty.
  * @throws if it is still longer than `lengthMax`
  */
 export function exactText(result: unknown, lengthMax: number, step: string): string | undefined {
@@ -38,12 +38,12 @@ export function exactText(result: unknown, lengthMax: number, step: string): str
   try {
     return encode(result, lengthMax);
   } catch {
-    const text = `a map or set in the result of step "${step}" is too large or has a cycle: return less`;
+    const text = `a map, set or ArrayBuffer in the result of step "${step}" is too large or has a cycle: return less`;
     return encode(result, lengthMax, text);
   }
 }
 
-/** @param standIn the message of the error that replaces each map and set */
+/** @param standIn the message of the error that replaces each value whose JSON is `{}` */
 function encode(result: unknown, lengthMax: number, standIn?: string): string | undefined {
   let left = lengthMax;
   let isNeeded = false;
@@ -66,11 +66,11 @@ function encode(result: unknown, lengthMax: number, standIn?: string): string | 
     if (typeof value === 'function') return undefined;
     if (typeof value !== 'object' || value === null) return value;
     if (Array.isArray(value)) return tagged('Array', value);
-    if (standIn !== undefined && (isMap(value) || isSet(value)))
-      return tagged('Unstorable', [standIn]);
+    const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+    const isHidden = isMap(value) || isSet(value) || type === 'ArrayBuffer' || type === 'DataView';
+    if (standIn !== undefined && isHidden) return tagged('Unstorable', [standIn]);
     if (isMap(value)) return tagged('Map', value);
     if (isSet(value)) return tagged('Set', value);
-    const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
     if (['Number', 'String', 'Boolean'].includes(type)) return convert(value.valueOf(), key);
     const bytes = bytesOf(value, type);
     if (bytes !== undefined) {

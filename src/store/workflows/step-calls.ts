@@ -323,19 +323,19 @@ export class StepCalls {
       if (isExact) return { result: undefined, exact: unstorableText(text) };
       throw new QuorateError('step-limit', text, { cause });
     }
-    if (result.length <= stepResultSizeMax)
-      return { result, exact: this.#exactText(attempt, value, result) };
+    if (result.length <= stepResultSizeMax) return this.#withExact(attempt, value, result);
     const text = `${subject} has ${result.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and return the key`;
     if (isExact) return { result: undefined, exact: unstorableText(text) };
     throw new QuorateError('step-limit', text);
   }
 
-  /** Never throws: the step's work is done, and its JSON can be recorded. */
-  #exactText({ call, buffer }: Attempt, value: unknown, json: string): string | undefined {
+  /** Never throws: the step's work is done. The JSON is left out if a request cannot hold both forms. */
+  #withExact({ call, buffer }: Attempt, value: unknown, json: string): ResultTexts {
     const { cluster } = this.#link.host.context.core.executor;
     // A character can take three bytes, and the command needs some room too.
-    const roomLength = (cluster.requestBytesMax - buffer.addedBytes) / 4 - json.length;
-    const lengthMax = Math.min(stepResultSizeMax, Math.floor(roomLength));
+    const roomLength = (cluster.requestBytesMax - buffer.addedBytes) / 4;
+    // The type tags must not push a result that is within the limit over it.
+    const lengthMax = Math.min(stepResultSizeMax + json.length, Math.floor(roomLength));
     let exact: string | undefined;
     try {
       exact = exactText(value, lengthMax, call.ref.name);
@@ -346,7 +346,9 @@ export class StepCalls {
       );
     }
     const subject = "keeping the maps, sets, bytes and NaN in a step's result";
-    return exact !== undefined && cluster.mayUse('exact-results', subject) ? exact : undefined;
+    if (exact === undefined || !cluster.mayUse('exact-results', subject))
+      return { result: json, exact: undefined };
+    return { result: json.length + exact.length <= roomLength ? json : undefined, exact };
   }
 
   async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {

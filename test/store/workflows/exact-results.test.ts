@@ -63,10 +63,11 @@ cyclic.add(cyclic);
 it.each([
   ['has a cycle', cyclic],
   ['is too large', new Set(Array(100_000).keys())],
-])('a set that %s is unreadable instead of empty', async (_, set) => {
+  ['has too many bytes', new ArrayBuffer(300_000)],
+])('a part that %s is unreadable instead of empty', async (_, set) => {
   for (const result of (await record({ id: 7, set })).seen) {
     expect(Object(result).id).toBe(7);
-    expect(() => Object(result).set.size).toThrow('a map or set in the result of step "s"');
+    expect(() => Object(result).set.size).toThrow('or ArrayBuffer in the result of step "s"');
   }
 });
 
@@ -81,10 +82,20 @@ it('a large journal keeps the maps, sets and bytes of an ordinary result', async
   expect(await record(value, 36)).toStrictEqual({ seen: [value, value], plain: undefined });
 });
 
-it('bytes that are too large are unreadable instead of empty', async () => {
-  const { seen } = await record({ file: new ArrayBuffer(300_000) });
+it.each([6, 1.5])('keeps a table near the limit, in requests of %d MiB', async (mebibytes) => {
+  const store = memoryStore();
+  await store.get('ready');
+  store.core.executor.cluster.requestBytesMax = mebibytes * 2 ** 20;
+  const value = { rows: Array.from({ length: 15_000 }, (_, at) => [at, at]), mean: Number.NaN };
+  const { seen, plain } = await record(value, 1, store);
+  expect(seen).toEqual([value, value]);
+  expect(plain === undefined).toBe(mebibytes < 6);
+});
+
+it('a result whose exact form cannot be shortened is unreadable instead of changed', async () => {
+  const { seen } = await record({ rows: Array(80_000).fill([]), mean: Number.NaN });
   expect(seen.length).toBe(2);
-  for (const result of seen) expect(() => Object(result).file).toThrow('the result of step "s"');
+  for (const result of seen) expect(() => Object(result).mean).toThrow('cannot be kept');
 });
 
 it('a result that is too large may be ignored, and stays unreadable in a large journal', async () => {
