@@ -11,10 +11,10 @@
  *
  * - It began in the synchronous run that read the signal.
  * - It went to the job's own queue, from code that continues that run.
- * - It went to the job's own queue, and its answer alone made the handler return.
+ * - It went to the job's own queue, and its answer alone made the handler return, or a lock that it had read in.
  */
 import type { Clock } from '../../ports/clock.ts';
-import { type HandlerContext, handlerContext } from './handler-context.ts';
+import { type HandlerContext, handlerContext, type LockScope } from './handler-context.ts';
 import type { Work } from './work.ts';
 
 /** One look at the signal. The next look replaces it. */
@@ -23,6 +23,8 @@ interface Sighting {
   followUps: number;
   /** All code that runs now continues from the answer to a push. */
   isAnswering: boolean;
+  /** The `lock()` calls around the reader. */
+  readonly locks: HandlerContext['locks'];
 }
 
 /** A push without a handler's `writes`, in the context of a job that has seen a stop. */
@@ -40,7 +42,11 @@ let reading: HandlerContext | undefined;
 /** The contexts of code that continues such a run. A pool that was already busy has none of them. */
 const readers = new WeakSet<HandlerContext>();
 
-const newSighting = (): Sighting => ({ followUps: 0, isAnswering: false });
+const newSighting = (locks?: Sighting['locks']): Sighting => ({
+  followUps: 0,
+  isAnswering: false,
+  locks,
+});
 
 const partsOf = ({ work, call }: HandlerContext): object[] =>
   [work, work?.job, call?.step].filter((part) => part !== undefined);
@@ -58,7 +64,7 @@ export function noteStopSeen(owner: HandlerContext): void {
   const reader = handlerContext.current;
   const isReaderKnown = reader.work?.job === job;
   for (const part of [...partsOf(owner), ...(isReaderKnown ? partsOf(reader) : [])])
-    latest.set(part, newSighting());
+    latest.set(part, newSighting(reader.locks));
   if (isReaderKnown && reading !== reader) {
     // Microtasks that are already queued have the old context, and later ones run after this one.
     const own = handlerContext.fork();
@@ -115,6 +121,13 @@ export function answerPush<Answer>(
     });
     return answer;
   });
+}
+
+/** Call it as soon as a lock's callback has returned, because the handler can only return after the release. */
+export function noteLockReturned(scope: LockScope): void {
+  if (scope.job === undefined || !latest.has(scope.job)) return;
+  for (const sighting of sightingsOf(scope.job, [handlerContext.current]))
+    if (sighting.isAnswering && sighting.locks?.includes(scope)) sighting.followUps += 1;
 }
 
 const isOpen = (sighting: Sighting | undefined): boolean =>

@@ -225,6 +225,16 @@ describe.each<[string, Push]>([
       },
     ],
     ['ends the handler', 'completed', (t, signal) => loop(t, signal).then(() => push(t))],
+    [
+      'ends a lock',
+      'completed',
+      (t, signal) => t.store.lock('l', () => loop(t, signal).then(() => push(t))),
+    ],
+    [
+      "ends a lock that may be a pooled caller's",
+      'waiting',
+      (t, signal) => loop(t, signal).then(() => t.store.lock('l', () => push(t))),
+    ],
     ['ends a catch', 'completed', (t, signal) => whenAborted(signal).catch(() => push(t))],
     [
       'comes before another look at the signal',
