@@ -13,6 +13,14 @@ import type { Core } from '../runtime/core.ts';
 const from = is.text;
 const stamp = is.count;
 const shapes = [
+  // Only for a process that has shown that it knows them. The bytes are those of the found values, in order.
+  is.object({ from, type: is.oneOf(['ask-many']), stamps: is.list(stamp) }),
+  is.object({
+    from,
+    type: is.oneOf(['values']),
+    found: is.list(is.tuple(stamp, is.text, is.list(is.text), is.finite, is.text, is.count)),
+    missing: is.list(stamp),
+  }),
   is.object({ from, type: is.oneOf(['ask', 'none', 'inherited']), stamp }),
   is.object({ from, type: is.oneOf(['roll-call', 'bye']) }),
   is.object({ from, type: is.oneOf(['here']), startedAtMs: is.finite }),

@@ -1,8 +1,12 @@
 /**
  * Moves values between processes, which affects only the hit rate: a stamp never changes its meaning.
  * Each process answers for the stamps of its own writers, and of those that it inherits from a closing one.
+ *
+ * Fetches that begin together travel in one `ask-many`, and small values return in one `values`. Release 0.8
+ * knows neither, and ignores the bytes of an `ask`. So a byte there invites `values`, which invites `ask-many`.
  */
 import { CancelController } from '../../base/cancel-signal.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
@@ -10,9 +14,11 @@ import type { Core } from '../runtime/core.ts';
 import { type Entries, type Entry, proofOf, sizeOf } from './entries.ts';
 import { serialsPerWriter, writerOf } from './layout.ts';
 import { everyone, Mailbox, type Message, waitForPeer } from './mailbox.ts';
+import { partSize, partsOf } from './parts.ts';
 import { Roster } from './roster.ts';
 
 export const valueBytesMax = 8 * 2 ** 20;
+/** Bounds a message: a part of a large value, or small values by `sizeOf()`. */
 const partBytes = 2 ** 17;
 /** Other channels' messages queue behind at most this much, and one value. */
 const unsentBytesMax = 2 ** 19;
@@ -20,15 +26,19 @@ const routesMax = 10_000;
 const assemblyMsMax = 10_000;
 const confirmationMs = 500;
 const handOverRoundsMax = 5;
+const readsBatches = Uint8Array.of(1);
 
 /** How to reach a writer. A `silent` one has let a fetch time out, so nobody waits until it answers a probe. */
 type Route = { readonly process: string } | 'silent' | 'probing';
 
 interface Fetch {
-  readonly entry: Promise<Entry | undefined>;
+  readonly stamp: number;
   readonly to: string;
-  end(entry: Entry | undefined): void;
+  readonly entry: PromiseWithResolvers<Entry | undefined>;
 }
+
+/** An entry whose `set()` has succeeded. */
+type Proven = Entry & { readonly proof: string };
 
 interface Assembly {
   readonly entry: Entry;
@@ -47,6 +57,10 @@ export class Peers {
   readonly #ownWriters = new Set<number>();
   readonly #routes = new Map<number, Route>();
   readonly #fetches = new Map<number, Fetch>();
+  /** The fetches that leave in the next microtask, by writer. */
+  readonly #unsent = new Map<number, Fetch[]>();
+  /** The processes that have sent `values`. */
+  readonly #batching = new Set<string>();
   /** The value that each process is in the middle of sending. */
   readonly #assemblies = new Map<string, Assembly>();
   #lastStamp = serialsPerWriter - 1;
@@ -116,29 +130,39 @@ export class Peers {
 
   #ask(stamp: number, to: string): Promise<Entry | undefined> {
     const known = this.#fetches.get(stamp);
-    if (known !== undefined) return known.entry;
-    const ended = new CancelController();
-    const entry = new Promise<Entry | undefined>((resolve) =>
-      ended.subscribe(() => resolve(result)),
-    );
-    let result: Entry | undefined;
-    const end = (found: Entry | undefined): void => {
-      result = found;
-      this.#fetches.delete(stamp);
-      ended.fire(undefined);
-    };
-    this.#fetches.set(stamp, { entry, to, end });
+    if (known !== undefined) return known.entry.promise;
+    const fetch = { stamp, to, entry: Promise.withResolvers<Entry | undefined>() };
+    const writer = writerOf(stamp);
+    this.#fetches.set(stamp, fetch);
     this.fetches++;
-    const route = this.#routes.get(writerOf(stamp));
-    void this.mailbox.send(to, { type: 'ask', stamp });
-    void waitForPeer(this.#core, this.#waitMs, ended).then(() => {
-      if (ended.aborted) return;
-      // Each answer renews the route. A writer that has answered others meanwhile is only busy.
-      const latest = this.#routes.get(writerOf(stamp));
-      if (typeof latest !== 'object' || latest === route) this.#setRoute(writerOf(stamp), 'silent');
-      end(undefined);
-    });
-    return entry;
+    if (this.#unsent.getOrInsert(writer, []).push(fetch) === 1)
+      void Promise.resolve().then(() => this.#request(writer, to));
+    return fetch.entry.promise;
+  }
+
+  async #request(writer: number, to: string): Promise<void> {
+    const fetches = this.#unsent.get(writer)!;
+    this.#unsent.delete(writer);
+    const route = this.#routes.get(writer);
+    const all = fetches.map(({ stamp }) => stamp);
+    if (this.#batching.has(to))
+      for (const stamps of partsOf(all, partSize))
+        void this.mailbox.send(to, { type: 'ask-many', stamps });
+    else for (const stamp of all) void this.mailbox.send(to, { type: 'ask', stamp }, readsBatches);
+    const ended = new CancelController();
+    void Promise.all(fetches.map(({ entry }) => entry.promise)).then(() => ended.fire(undefined));
+    await waitForPeer(this.#core, this.#waitMs, ended);
+    const unanswered = fetches.filter((fetch) => this.#fetches.get(fetch.stamp) === fetch);
+    if (unanswered.length === 0) return;
+    // Each answer renews the route. A writer that has answered others meanwhile is only busy.
+    const latest = this.#routes.get(writer);
+    if (typeof latest !== 'object' || latest === route) this.#setRoute(writer, 'silent');
+    for (const { stamp } of unanswered) this.#endFetch(stamp, undefined);
+  }
+
+  #endFetch(stamp: number, entry: Entry | undefined): void {
+    this.#fetches.get(stamp)?.entry.resolve(entry);
+    this.#fetches.delete(stamp);
   }
 
   #setRoute(writer: number, route: Route): void {
@@ -151,8 +175,11 @@ export class Peers {
     this.#roster.heard(message);
     switch (message.type) {
       case 'ask':
-        if (this.#ownWriters.has(writerOf(message.stamp))) void this.#answer(from, message.stamp);
-        return;
+        return this.#answer(from, [message.stamp], bytes.length > 0);
+      case 'ask-many':
+        return this.#answer(from, message.stamps, true);
+      case 'values':
+        return this.#addValues(message, bytes);
       case 'none':
         return this.#answered(from, message.stamp, undefined);
       case 'inheritance':
@@ -172,7 +199,21 @@ export class Peers {
   #answered(process: string, stamp: number, entry: Entry | undefined): void {
     this.#setRoute(writerOf(stamp), { process });
     if (entry !== undefined) this.#entries.add(entry);
-    this.#fetches.get(stamp)?.end(entry);
+    this.#endFetch(stamp, entry);
+  }
+
+  #addValues({ from, found, missing }: Extract<Message, { type: 'values' }>, bytes: Uint8Array) {
+    if (this.#batching.size >= routesMax) this.#batching.clear();
+    this.#batching.add(from);
+    for (const stamp of missing) this.#answered(from, stamp, undefined);
+    let at = 0;
+    for (const [stamp, key, tags, expiresAtMs, proof, length] of found) {
+      if (at + length > bytes.length) return;
+      // A copy, because a view would keep the whole message in memory.
+      const value = new Uint8Array(bytes.subarray(at, at + length));
+      at += length;
+      this.#answered(from, stamp, { stamp, key, tags, expiresAtMs, value, proof });
+    }
   }
 
   #forget(process: string): void {
@@ -214,34 +255,79 @@ export class Peers {
   }
 
   /** The entry, once its `set()` has succeeded, unless it has expired. */
-  async #liveEntry(entry: Entry | undefined): Promise<Entry | undefined> {
+  async #liveEntry(entry: Entry | undefined): Promise<Proven | undefined> {
     const proof = entry && (await proofOf(entry));
     const isLive = proof !== undefined && this.#core.clock.wallMs() < entry!.expiresAtMs;
     return isLive ? { ...entry!, proof } : undefined;
   }
 
-  /** Answers take turns. One whose caller has stopped waiting meanwhile is not worth its bytes. */
-  async #answer(to: string, stamp: number): Promise<void> {
-    const { clock } = this.#core;
-    const askedMs = clock.monotonicMs();
-    await this.#entries.use(stamp)?.proof;
-    this.#turn = this.#turn.then(async () => {
-      const isLate = clock.monotonicMs() - askedMs > this.#waitMs;
-      const entry = isLate ? undefined : await this.#liveEntry(this.#entries.peek(stamp));
-      if (entry === undefined) void this.mailbox.send(to, { type: 'none', stamp });
-      else await this.#give(to, 'value', entry);
+  /** Answers take turns. A value whose `set()` is pending gets a later one, so that it holds up no other. */
+  #answer(to: string, stamps: readonly number[], isBatched: boolean): void {
+    const lateMs = this.#core.clock.monotonicMs() + this.#waitMs;
+    const own = stamps.filter((stamp) => this.#ownWriters.has(writerOf(stamp)));
+    const byPendingSet = Map.groupBy(own, (stamp) => {
+      const proof = this.#entries.use(stamp)?.proof;
+      return typeof proof === 'string' ? undefined : proof;
     });
+    for (const [pending, group] of byPendingSet)
+      void Promise.resolve(pending).then(() => {
+        this.#turn = this.#turn.then(() => this.#reply(to, group, { lateMs, isBatched }));
+      });
+  }
+
+  /** A value whose caller has stopped waiting meanwhile is not worth its bytes. */
+  async #reply(
+    to: string,
+    stamps: readonly number[],
+    { lateMs, isBatched }: { readonly lateMs: number; readonly isBatched: boolean },
+  ): Promise<void> {
+    const found: Proven[] = [];
+    const missing: number[] = [];
+    let foundBytes = 0;
+    const flush = async (): Promise<void> => {
+      if (found.length + missing.length > 0)
+        await this.#giveMany(to, found.splice(0), missing.splice(0), foundBytes);
+      foundBytes = 0;
+    };
+    for (const stamp of stamps) {
+      const isLate = this.#core.clock.monotonicMs() > lateMs;
+      const entry = isLate ? undefined : await this.#liveEntry(this.#entries.peek(stamp));
+      if (entry === undefined) {
+        if (isBatched) missing.push(stamp);
+        else void this.mailbox.send(to, { type: 'none', stamp });
+        continue;
+      }
+      const size = sizeOf(entry);
+      if (foundBytes + size > partBytes) await flush();
+      if (isBatched && size <= partBytes) {
+        found.push(entry);
+        foundBytes += size;
+      } else await this.#give(to, 'value', entry);
+    }
+    await flush();
+  }
+
+  #giveMany(to: string, entries: readonly Proven[], missing: readonly number[], size: number) {
+    const found = entries.map(
+      ({ stamp, key, tags, expiresAtMs, proof, value }) =>
+        [stamp, key, tags, expiresAtMs, proof, value.length] as const,
+    );
+    const bytes = joinBytes(entries.map(({ value }) => value));
+    return this.#pace(this.mailbox.send(to, { type: 'values', found, missing }, bytes), size);
+  }
+
+  #give(to: string, type: 'value' | 'inheritance', entry: Proven): Promise<boolean> {
+    const { stamp, key, tags, expiresAtMs, proof, value } = entry;
+    const head = { type, stamp, key, tags, expiresAtMs, proof, length: value.length };
+    const part = (at: number): Uint8Array => value.subarray(at, at + partBytes);
+    let sent = this.mailbox.send(to, head, part(0));
+    for (let at = partBytes; at < value.length; at += partBytes)
+      sent = this.mailbox.send(to, { type: 'part', stamp, at }, part(at));
+    return this.#pace(sent, sizeOf(entry));
   }
 
   /** Resolves when the next value may follow, to false if the link is failing. */
-  async #give(to: string, type: 'value' | 'inheritance', entry: Entry): Promise<boolean> {
-    const { stamp, key, tags, expiresAtMs, value } = entry;
-    const head = { type, stamp, key, tags, expiresAtMs, length: value.length };
-    const part = (at: number): Uint8Array => value.subarray(at, at + partBytes);
-    let sent = this.mailbox.send(to, { ...head, proof: entry.proof as string }, part(0));
-    for (let at = partBytes; at < value.length; at += partBytes)
-      sent = this.mailbox.send(to, { type: 'part', stamp, at }, part(at));
-    const size = sizeOf(entry);
+  async #pace(sent: Promise<boolean>, size: number): Promise<boolean> {
     this.#unsentBytes += size;
     void sent.then(() => (this.#unsentBytes -= size));
     return this.#unsentBytes <= unsentBytesMax || sent;

@@ -320,7 +320,8 @@ describe('failures', () => {
     await here.setMany([...'abc'].map((key) => ({ key, value: key })));
     const { mailbox } = openCache(store.core, 'c', {}).peers;
     const send = mailbox.send.bind(mailbox);
-    mailbox.send = async (...args) => ('key' in args[1] && args[1].key === 'a') || send(...args);
+    mailbox.send = async (...args) =>
+      ('found' in args[1] && args[1].found[0]?.[1] === 'a') || send(...args);
     expect(await there.getMany(['a', 'b'])).toEqual([undefined, 'b']);
     expect(await there.get('c')).toBe('c');
   });
