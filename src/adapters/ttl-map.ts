@@ -50,6 +50,11 @@ export class TtlMap<Value> {
     return entry !== undefined && (await this.#kept.delete(key, this.#call)) && wasFresh;
   }
 
+  /** Like `delete`, without its read. @returns whether the store still had the key */
+  discard(key: string): Promise<boolean> {
+    return this.#kept.delete(key, this.#call);
+  }
+
   /** Like `get`, but ignores a value that has an owner. */
   async getUnowned(key: string): Promise<Value | undefined> {
     const kept = this.#fresh(await this.#kept.get(key, this.#call));

@@ -88,7 +88,7 @@ export class LocalSessions implements Sessions {
   }
 
   destroy(id: string): Promise<void> {
-    const destroyed = this.#mirror.bypass(id, this.map.delete(id)).finally(() => {
+    const destroyed = this.#mirror.bypass(id, this.map.discard(id)).finally(() => {
       if (this.#destroying.get(id) === destroyed) this.#destroying.take(id);
     });
     this.#destroying.set(id, destroyed);

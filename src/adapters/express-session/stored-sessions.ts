@@ -115,7 +115,7 @@ export class StoredSessions implements Sessions {
   }
 
   destroy(id: string): Promise<unknown> {
-    return this.map.delete(id);
+    return this.map.discard(id);
   }
 
   clear(): Promise<void> {

@@ -1,8 +1,13 @@
 /** The expiring values behind the cache and session adapters. */
+import { promisify } from 'node:util';
+import session from 'express-session';
 import { expect, it, vi } from 'vitest';
 import { SessionMap } from '../../../src/adapters/express-session/session-map.ts';
+import { sessionStore } from '../../../src/express-session.ts';
+import { KeyvStorage } from '../../../src/keyv.ts';
 import type { Store } from '../../../src/store.ts';
-import { rig } from '../support/rig.ts';
+import { belowLevel } from '../shared-cache/caches.ts';
+import { failing, losingReply, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 const keysOf = async (store: Store) => (await all(store.entries())).map(({ key }) => key);
@@ -117,4 +122,47 @@ it('expires values to the millisecond, and skips a touch that barely changes the
   expect(await keysOf(t.store)).toEqual(['m/g']);
   await map.clear();
   expect(await keysOf(t.store)).toEqual([]);
+});
+
+it.each([
+  ['at the release level', () => rig(), 0],
+  ['below the release level', belowLevel, 4],
+  ['on plain etcd', () => rig('optimistic'), 0],
+])("%s, Keyv's delete() reports only a value that had not expired", async (_, open, reads) => {
+  const t = open();
+  const storage = new KeyvStorage(t.store);
+  await Promise.all([storage.set('a', 1), storage.set('b', 1, 1_550), storage.set('c', 1, 1_450)]);
+  await t.pass(1_500);
+  const existed = await Promise.all([...'abcd'].map((key) => storage.delete(key)));
+  expect([existed, await keysOf(t.store)]).toEqual([[true, true, false, false], []]);
+  expect(t.requests.flat().filter((name) => name === 'get')).toHaveLength(reads);
+});
+
+it("Keyv's delete() keeps its place among the writes, and its result through a lost reply", async () => {
+  const t = rig();
+  const storage = new KeyvStorage(t.store);
+  await storage.set('a', 1);
+  t.inject('write', losingReply);
+  const calls = [
+    storage.delete('a'),
+    storage.set('a', 2),
+    storage.set('b', 2),
+    storage.delete('b'),
+  ];
+  expect(await t.within(1_000, Promise.all(calls))).toEqual([true, true, true, true]);
+  t.inject('write', failing('access-denied'));
+  await rejects(storage.delete('a'), 'access-denied');
+  expect(await storage.getMany(['a', 'b'])).toEqual([2, undefined]);
+});
+
+it("a session's destroy() is one write, which also removes an unreadable session", async () => {
+  const t = rig();
+  const sessions = sessionStore(session, t.store);
+  const destroy = promisify(sessions.destroy.bind(sessions));
+  await t.store.put('sessions/id', 'not JSON');
+  t.inject('write', failing('access-denied'));
+  await rejects(destroy('id'), 'access-denied');
+  const before = t.requests.length;
+  await destroy('id');
+  expect([t.requests.slice(before), await keysOf(t.store)]).toEqual([[['write']], []]);
 });
