@@ -64,7 +64,7 @@ export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): voi
 
 /** Frees the record and timer of a deleted key early. */
 export function clearExpiry(view: NativeView, key: ByteString): void {
-  const expiry = view.records.get<Expiry>(`#ttl/${key}`);
+  const expiry = view.records.find<Expiry>(`#ttl/${key}`);
   if (expiry?.timerMs === undefined) return;
   disarm(view, expiry, key);
   remove(view, expiry, key);

@@ -135,3 +135,23 @@ it('evicts a record that two generations have not used, although the cache has r
   expect(records.get('unused')).toEqual([1]);
   expect(records.get('unused')).not.toBe(unused);
 });
+
+it('find() sees unsaved and stored records, and absent ones displace none from the cache', () => {
+  const { records } = open(4_000, 6_000);
+  for (const key of ['stored', 'deleted']) records.set(key, [key]);
+  records.save();
+  records.reset();
+  records.delete('deleted');
+  records.set('unsaved', [1]);
+  const stored = records.find('stored');
+  expect([stored, records.find('deleted'), records.find('unsaved')]).toEqual([
+    ['stored'],
+    undefined,
+    [1],
+  ]);
+  for (let at = 0; at < 1_000; at++) {
+    expect(records.find(`absent ${at}`)).toBeUndefined();
+    records.trim();
+  }
+  expect(records.get('stored')).toBe(stored);
+});

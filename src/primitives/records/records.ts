@@ -128,6 +128,13 @@ export class Records {
     return (isExtended ? isolated(value) : value) as Value | undefined;
   }
 
+  /** Like {@link Records.get}, for a record that seldom exists. Its absence stays out of the cache. */
+  find<Value>(key: ByteString): Value | undefined {
+    const known = this.#cached(key);
+    const row = known === undefined ? readRow(this.#storage, key) : undefined;
+    return isolated((known ?? (row && this.#load(key, row)))?.value) as Value | undefined;
+  }
+
   body(key: ByteString): Uint8Array | undefined {
     return this.#load(key).body;
   }
@@ -386,10 +393,10 @@ export class Records {
     return old;
   }
 
-  #load(key: ByteString): Cached {
+  #load(key: ByteString, row?: Uint8Array): Cached {
     const known = this.#cached(key);
     if (known !== undefined) return known;
-    const bytes = readRow(this.#storage, key);
+    const bytes = row ?? readRow(this.#storage, key);
     const cached = this.#add(key, bytes !== undefined, bytes?.length);
     this.#scanned?.push(cached);
     if (bytes === undefined) return cached;
