@@ -41,7 +41,7 @@ import {
 const points = { points: 1e9, duration: dayMs / 1_000 };
 const window = { windowMs: dayMs };
 
-/** These share a table with the entries of `limit()`. Their own keys are not filled, so most calls meet a new one. */
+/** These share a table with the entries of `limit()`. */
 export const limits = suite({
   async quorate({ store, entry, library }) {
     const { RateLimitStore } = await entry<typeof ExpressLimit>('express-rate-limit');
@@ -81,6 +81,18 @@ export const limits = suite({
       flexible: new RateLimiterRedis({ storeClient: redis, keyPrefix: 'flexible', ...points }),
     };
   },
+  fill: [
+    (q, keys) =>
+      each(keys, (key) =>
+        Promise.all([
+          q.hits.increment(key),
+          q.local.increment(key),
+          q.throttler.increment(key, dayMs, points.points, dayMs, 'default'),
+          q.flexible.consume(key),
+        ]),
+      ),
+    (r, keys) => each(keys, (key) => Promise.all([r.hits.increment(key), r.flexible.consume(key)])),
+  ],
   rows: {
     'RateLimitStore.increment': both(({ hits }: Untyped) => hits.increment(any())),
     'RateLimitStore.increment, local': [

@@ -22,6 +22,8 @@ const rate = { points: 1e9, perMs: dayMs };
 const swap =
   "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('set', KEYS[1], ARGV[2]) end";
 const release = "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end";
+/** Redis deletes them by name, because it could find a prefix only by scanning every key. */
+const keysUnder = (prefix: string) => Array.from({ length: page }, (_, at) => `${prefix}/k${at}`);
 
 export const keys = suite({
   quorate: async ({ store, entry }) =>
@@ -87,12 +89,12 @@ export const keys = suite({
     ],
     'Keyspace.transaction + deleteAll, a page': [
       withFresh(
-        (q, key) => q.transaction((txn) => each(some(), (at) => txn.put(`${key}/${at}`, value))),
+        (q, key) => q.transaction((txn) => each(keysUnder(key), (at) => txn.put(at, value))),
         (q, key) => q.deleteAll({ prefix: `${key}/` }),
       ),
       withFresh(
-        (r, key) => r.hset(key, ...some().flatMap((at) => [at, value])),
-        (r, key) => r.del(key),
+        (r, key) => r.mset(keysUnder(key).flatMap((at) => [at, value])),
+        (r, key) => r.del(keysUnder(key)),
       ),
       page,
     ],
@@ -137,8 +139,10 @@ export const coordination = suite({
     };
   },
   fill: [
-    ({ store }, keys) =>
-      each(keys, (key) => Promise.all([store.limit(key, rate), store.counter(key).set(1)])),
+    ({ store, limiter }, keys) =>
+      each(keys, (key) =>
+        Promise.all([store.limit(key, rate), limiter.take(key), store.counter(key).set(1)]),
+      ),
     ({ redis, limiter }, keys) =>
       each(keys, (key) => Promise.all([limiter.consume(key), redis.set(`n/${key}`, 1)])),
   ],
