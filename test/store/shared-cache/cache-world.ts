@@ -136,8 +136,13 @@ export class CacheWorld {
       cluster.run(
         cluster.voters[0]!.backend!.served!.kv.alarm({ action, alarm: 'no-space', memberId: 1n }),
       );
-    if (kind === 'full') await setFull('activate');
-    else if (kind === 'partition') this.#cutOff(victim);
+    if (kind === 'full') {
+      // Random calls soon clear a full store's cache, so one value is replaced at once.
+      await cluster.run(this.#set(victim, 'replaced', []));
+      await setFull('activate');
+      await cluster.run(this.#set(victim, 'replaced', []));
+      await this.#getEverywhere('replaced');
+    } else if (kind === 'partition') this.#cutOff(victim);
     else {
       this.#lossPercent = 10;
       world.network.setFaults({ resetChance: 0.005, delayMs: [1, 20] });
