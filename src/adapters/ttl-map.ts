@@ -2,7 +2,9 @@
  * Expiring values for caches and sessions. Expired values are never returned, and the cluster
  * deletes them later in batches.
  */
-import { uncheckedJson } from '../store/keys/formats.ts';
+import { checkNumber, durationMsMax } from '../base/check-number.ts';
+import { putKey } from '../primitives/keys.ts';
+import { encodeForCall, uncheckedJson } from '../store/keys/formats.ts';
 import type { Keyspace } from '../store/keys/keyspace.ts';
 import type { CallOptions } from '../store/runtime/options.ts';
 import type { Store } from '../store/store.ts';
@@ -35,12 +37,12 @@ export class TtlMap<Value> {
   async put(key: string, value: Value, ttlMs?: number, owner?: string): Promise<void> {
     if (ttlMs === undefined) await this.#kept.put(key, { value, owner }, this.#call);
     else if (ttlMs <= 0) await this.#kept.delete(key, this.#call);
-    else
-      await this.#kept.put(
-        key,
-        { ...this.#ending(value, ttlMs), owner },
-        { ...this.#call, keepMs: ttlMs },
-      );
+    else await this.#putExpiring(key, { ...this.#ending(value, ttlMs), owner }, ttlMs);
+  }
+
+  /** Whether the store ends a value of `put()` with its TTL, so that `discard()` can replace `delete()`. */
+  get expiresExactly(): boolean {
+    return this.#store.core.executor.cluster.has('key-timers');
   }
 
   /** @returns whether the key existed */
@@ -88,6 +90,19 @@ export class TtlMap<Value> {
   async *unowned(prefix: string): AsyncGenerator<readonly [key: string, value: Value], void> {
     for await (const { key, value } of this.#kept.entries({ ...this.#call, prefix }))
       if (value.owner === undefined && this.#fresh(value) !== undefined) yield [key, value.value];
+  }
+
+  #putExpiring(key: string, kept: Kept<Value>, keepMs: number): Promise<unknown> {
+    if (!this.expiresExactly) return this.#kept.put(key, kept, { ...this.#call, keepMs });
+    const { core } = this.#store;
+    // `Keyspace.put()` would round the TTL up to whole seconds.
+    return core.startCall('value', () => {
+      checkNumber('keepMs', keepMs, { min: 1, max: durationMsMax });
+      const { ranges, format } = this.#kept.part();
+      const args = [ranges.written(key), Math.ceil(keepMs)] as const;
+      const body = encodeForCall(format, kept, core.executor.cluster) as Uint8Array;
+      return core.executor.run(putKey, args, this.#call, [body]);
+    });
   }
 
   #ending(value: Value, ttlMs: number): Kept<Value> {

@@ -2,7 +2,6 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { readNumber, readOptions } from '../../base/known-options.ts';
-import type { ClusterMode } from '../../store/runtime/cluster-mode.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
@@ -52,7 +51,6 @@ export class KeyvStorage {
   /** Keyv 5 enables iteration only for adapters whose `opts` name a dialect that it knows. */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
-  readonly #cluster: ClusterMode;
   readonly #cached: CachedKeyv | undefined;
   readonly #namespaces: Namespaces;
   #isAttached = false;
@@ -63,7 +61,6 @@ export class KeyvStorage {
     options = readOptions(options, { cache: true, prefix: 'text', timeoutMs: 'number' });
     const { cache, prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
-    this.#cluster = store.core.executor.cluster;
     this.#namespaces = new Namespaces(store.core.logger);
     if (cache === undefined) return;
     this.#cached = new CachedKeyv(cache, prefix, callOptionsOf(options));
@@ -139,9 +136,8 @@ export class KeyvStorage {
   async delete(key: string): Promise<boolean> {
     if (this.#cached) return (await this.#cached.deleteMany([this.#cachedKey(key)]))[0]!;
     const [place, ...older] = this.#placesOf(key);
-    // With `key-timers`, an expired key is absent. Otherwise only its value shows that it has expired.
     const deletes = [
-      this.#cluster.has('key-timers') ? this.#values.discard(place) : this.#values.delete(place),
+      this.#values.expiresExactly ? this.#values.discard(place) : this.#values.delete(place),
       ...older.map((legacy) => this.#values.deleteUnowned(legacy)),
     ];
     return (await Promise.all(deletes)).includes(true);

@@ -8,7 +8,7 @@ import { forever, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 it.each<[string, string, (map: SessionMap<string>) => Promise<unknown>]>([
-  ['put', 'write', (map) => map.put('k', '', 1_000)],
+  ['put', 'put', (map) => map.put('k', '', 1_000)],
   ['touch', 'write', (map) => map.touch('k', 1_000, String)],
   ['clear', 'range', (map) => map.clear()],
   ['entries', 'range', (map) => all(map.entries())],

@@ -12,8 +12,7 @@ import { all } from '../support/virtual-cluster.ts';
 
 const keysOf = async (store: Store) => (await all(store.entries())).map(({ key }) => key);
 
-function maps() {
-  const t = rig();
+function maps(t = rig()) {
   const [map, rival] = [t.store, t.other].map((store) => new SessionMap<string>(store, 'm/', {}));
   /** Lets another instance write just before this one's next conditional write. */
   const overtake = (write: (rival: SessionMap<string>) => Promise<void>) =>
@@ -54,7 +53,7 @@ it.each([
 );
 
 it('hides a value as soon as its TTL has elapsed, before the cluster deletes it', async () => {
-  const t = maps();
+  const t = maps(belowLevel());
   for (const key of 'ab') await t.map.put(key, 'value', 1_500);
   await t.pass(1_500);
   const lists = [await all(t.map.entries()), await all(t.map.unowned(''))];
@@ -131,7 +130,9 @@ it.each([
 ])("%s, Keyv's delete() reports only a value that had not expired", async (_, open, reads) => {
   const t = open();
   const storage = new KeyvStorage(t.store);
-  await Promise.all([storage.set('a', 1), storage.set('b', 1, 1_550), storage.set('c', 1, 1_450)]);
+  await storage.set('a', 1);
+  await Promise.all([storage.set('b', 1, 1_550), storage.set('c', 1, 1_450.5)]);
+  await rejects(storage.set('d', 1, 1e300), 'invalid-config');
   await t.pass(1_500);
   const existed = await Promise.all([...'abcd'].map((key) => storage.delete(key)));
   expect([existed, await keysOf(t.store)]).toEqual([[true, true, false, false], []]);
