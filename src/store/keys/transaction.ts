@@ -181,7 +181,7 @@ export async function transact<Value, Given, Result>(
       const args = { changes, holding, unchanged, counters, completion };
       const mayCommit = runs > 1 || !retryTurns.mustQueue(updated);
       if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value)
-        return answerPush(clock, attempt.writes.directPush, Promise.resolve(result));
+        return answerPush(attempt.writes.directPush, Promise.resolve(result));
       defaultLeftMs -= clock.monotonicMs() - sentMs;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {

@@ -138,7 +138,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const described = describePush(context, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
         const pushing = new PendingPush(context, described, options).start(body, this.#settings);
-        return answerPush(context.core.clock, beginPush(context.queue), pushing);
+        return answerPush(beginPush(context.queue), pushing);
       }),
     );
   }
@@ -167,7 +167,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         return writes.push<Given>(this, value, itemOptions);
       });
       const pushing = this.#pushAll(ids, buffer.encode(), options);
-      return answerPush(core.clock, buffer.directPush, pushing);
+      return answerPush(buffer.directPush, pushing);
     };
     return core.startCall('value', () => tracePush(this.name, start));
   }

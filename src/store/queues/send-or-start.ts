@@ -51,5 +51,5 @@ export async function sendOrStartRun(
       resolve(core.executor.run(sendOrStart, args, options, blobs).then(({ value }) => value));
     settings.before({ proceed, reject }, options, { rule: sendOrStart, args, blobs }, [push]);
   });
-  return answerPush(core.clock, direct, sending);
+  return answerPush(direct, sending);
 }

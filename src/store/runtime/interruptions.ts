@@ -7,24 +7,15 @@
  *
  * A follow-up is a push after the handler last saw the stop. An earlier one is part of its ordinary work.
  * The async context does not show who pushes, because a pool runs others' callbacks in it. So a push
- * without the handler's `writes` counts only if it does not fail, and is tied to the handler:
- *
- * - It began in the synchronous run that read the signal.
- * - It went to the job's own queue, from code that continues that run.
- * - It went to the job's own queue, and its answer alone made the handler return, or a lock that it had read in.
+ * without the handler's `writes` counts only if it goes to the job's own queue, or begins in the
+ * synchronous run that read the signal. It must not fail.
  */
-import type { Clock } from '../../ports/clock.ts';
-import { type HandlerContext, handlerContext, type LockScope } from './handler-context.ts';
+import { type HandlerContext, handlerContext } from './handler-context.ts';
 import type { Work } from './work.ts';
 
 /** One look at the signal. The next look replaces it. */
 interface Sighting {
-  /** Pushes that have begun and not failed. */
   followUps: number;
-  /** All code that runs now continues from the answer to a push. */
-  isAnswering: boolean;
-  /** The `lock()` calls around the reader. */
-  readonly locks: HandlerContext['locks'];
 }
 
 /** A push without a handler's `writes`, in the context of a job that has seen a stop. */
@@ -39,14 +30,6 @@ const latest = new WeakMap<object, Sighting>();
 const latestAnywhere = new WeakMap<Work, Sighting>();
 /** The context of the synchronous run that has just read a signal. */
 let reading: HandlerContext | undefined;
-/** The contexts of code that continues such a run. A pool that was already busy has none of them. */
-const readers = new WeakSet<HandlerContext>();
-
-const newSighting = (locks?: Sighting['locks']): Sighting => ({
-  followUps: 0,
-  isAnswering: false,
-  locks,
-});
 
 const partsOf = ({ work, call }: HandlerContext): object[] =>
   [work, work?.job, call?.step].filter((part) => part !== undefined);
@@ -64,18 +47,17 @@ export function noteStopSeen(owner: HandlerContext): void {
   const reader = handlerContext.current;
   const isReaderKnown = reader.work?.job === job;
   for (const part of [...partsOf(owner), ...(isReaderKnown ? partsOf(reader) : [])])
-    latest.set(part, newSighting(reader.locks));
+    latest.set(part, { followUps: 0 });
   if (isReaderKnown && reading !== reader) {
     // Microtasks that are already queued have the old context, and later ones run after this one.
     const own = handlerContext.fork();
     reading = own;
-    readers.add(own);
     void Promise.resolve().then(() => {
       if (reading === own) reading = undefined;
     });
   }
   if (!isReaderKnown && owner.work === job && owner.call?.step === undefined)
-    latestAnywhere.set(job, newSighting());
+    latestAnywhere.set(job, { followUps: 0 });
 }
 
 /** @param owner the handler whose `writes` take the push */
@@ -90,48 +72,35 @@ export function beginPush(queue: string): DirectPush | undefined {
   const caller = handlerContext.current;
   const job = caller.work?.job;
   if (job === undefined || !latest.has(job)) return undefined;
-  if (caller !== reading && job.init.item?.queue !== queue) return undefined;
-  return { sightings: sightingsOf(job, [caller]), isByReader: readers.has(caller) };
+  const isByReader = caller === reading;
+  if (!isByReader && job.init.item?.queue !== queue) return undefined;
+  return { sightings: sightingsOf(job, [caller]), isByReader };
 }
 
 /** Passes on the answer to a push, and notes whether it was a follow-up. */
 export function answerPush<Answer>(
-  clock: Clock,
   push: DirectPush | undefined,
   answering: Promise<Answer>,
 ): Promise<Answer> {
   if (push === undefined) return answering;
-  const { sightings } = push;
-  if (push.isByReader) {
-    // It counts at once, because a handler may return without awaiting it.
-    for (const sighting of sightings) sighting.followUps += 1;
-    return answering.catch((error: unknown) => {
-      for (const sighting of sightings) sighting.followUps -= 1;
-      throw error;
-    });
-  }
-  const setAnswering = (isAnswering: boolean): void => {
-    for (const sighting of sightings) sighting.isAnswering = isAnswering;
+  const add = (count: number): void => {
+    for (const sighting of push.sightings) sighting.followUps += count;
   };
-  return answering.then(async (answer) => {
-    // Only the answer's continuations run between these two callbacks, and no other reply of its batch.
-    await new Promise<void>((resolve) => {
-      clock.endOfTurn(() => resolve(setAnswering(true)));
-      clock.endOfTurn(() => setAnswering(false));
-    });
-    return answer;
-  });
+  // A handler may return without awaiting its push, but an unanswered one may also be a pool's.
+  if (push.isByReader) add(1);
+  return answering.then(
+    (answer) => {
+      if (!push.isByReader) add(1);
+      return answer;
+    },
+    (error: unknown) => {
+      if (push.isByReader) add(-1);
+      throw error;
+    },
+  );
 }
 
-/** Call it as soon as a lock's callback has returned, because the handler can only return after the release. */
-export function noteLockReturned(scope: LockScope): void {
-  if (scope.job === undefined || !latest.has(scope.job)) return;
-  for (const sighting of sightingsOf(scope.job, [handlerContext.current]))
-    if (sighting.isAnswering && sighting.locks?.includes(scope)) sighting.followUps += 1;
-}
-
-const isOpen = (sighting: Sighting | undefined): boolean =>
-  sighting?.followUps === 0 && !sighting.isAnswering;
+const isOpen = (sighting: Sighting | undefined): boolean => sighting?.followUps === 0;
 
 /**
  * Call it as soon as the handler has returned.

@@ -4,7 +4,6 @@
  */
 import { acrossCopies } from './across-copies.ts';
 import { handlerContext, type LockScope } from './handler-context.ts';
-import { noteLockReturned } from './interruptions.ts';
 import type { Work } from './work.ts';
 
 /** Thrown to unwind `lock()` when the handler inside it suspends. The application never sees it. */
@@ -36,10 +35,7 @@ export function inLockScope<Result>(work: () => Result | Promise<Result>): Promi
     const outer = locks?.filter(({ hasSettled }) => !hasSettled) ?? [];
     void handlerContext
       .extend({ locks: [scope, ...outer] }, async () => work())
-      .then((result) => {
-        noteLockReturned(scope);
-        resolve(result);
-      }, reject)
+      .then(resolve, reject)
       .then(() => {
         scope.hasSettled = true;
         noteSettled();

@@ -1,4 +1,5 @@
 /** Handlers that return after a shutdown or their worker's stop. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -231,11 +232,19 @@ describe.each<[string, Push]>([
       (t, signal) => t.store.lock('l', () => loop(t, signal).then(() => push(t))),
     ],
     [
-      "ends a lock that may be a pooled caller's",
-      'waiting',
+      'is made in a later lock',
+      'completed',
       (t, signal) => loop(t, signal).then(() => t.store.lock('l', () => push(t))),
     ],
     ['ends a catch', 'completed', (t, signal) => whenAborted(signal).catch(() => push(t))],
+    [
+      'is made in a catch, before a cleanup',
+      'completed',
+      (t, signal) =>
+        whenAborted(signal)
+          .catch(() => push(t))
+          .finally(() => t.sleep(100)),
+    ],
     [
       'comes before another look at the signal',
       'waiting',
@@ -290,11 +299,7 @@ function newPool() {
     });
 }
 
-it.each<[string, (t: Rig) => unknown]>([
-  ['returns', () => {}],
-  ['waits', (t) => t.sleep(100)],
-  ['writes', (t) => t.store.put('progress', 'half')],
-])("a pool's push to the queue of a stopped job that %s is no follow-up", async (_, cleanUp) => {
+it.each(['is unanswered', 'is bound'])("a pool's push that %s is no follow-up", async (how) => {
   for (const sees of ['in the pool', 'after it', 'by a listener']) {
     const t = rig();
     const [pool, stop] = [newPool(), new AbortController()];
@@ -303,13 +308,14 @@ it.each<[string, (t: Rig) => unknown]>([
         if (sees === 'by a listener') signal.onabort = () => {};
         await pool(() => t.sleep(1_500).then(() => sees === 'in the pool' && signal.aborted));
         if (sees === 'after it') t.seen.push(signal.aborted);
-        await cleanUp(t);
+        if (how === 'is bound') await t.sleep(100);
       },
       { signal: stop.signal },
     );
     await t.queue.push(1, { id: 'job' });
     await t.pass(100);
-    void pool(() => t.queue.push(2, { id: 'other' }));
+    const push = () => t.queue.push(2, { id: 'other' });
+    void pool(how === 'is bound' ? AsyncLocalStorage.bind(push) : push);
     await stopSoon(t, () => stop.abort());
     const states = [await t.remote.get('job'), await t.remote.get('other')].map((it) => it?.state);
     expect(states, sees).toEqual(['waiting', 'waiting']);
