@@ -3,7 +3,7 @@
  * deletes them later in batches.
  */
 import { checkNumber, durationMsMax } from '../base/check-number.ts';
-import { putKey } from '../primitives/keys.ts';
+import { putKey, write } from '../primitives/keys.ts';
 import { encodeForCall, uncheckedJson } from '../store/keys/formats.ts';
 import type { Keyspace } from '../store/keys/keyspace.ts';
 import type { CallOptions } from '../store/runtime/options.ts';
@@ -92,16 +92,19 @@ export class TtlMap<Value> {
       if (value.owner === undefined && this.#fresh(value) !== undefined) yield [key, value.value];
   }
 
-  #putExpiring(key: string, kept: Kept<Value>, keepMs: number): Promise<unknown> {
-    if (!this.expiresExactly) return this.#kept.put(key, kept, { ...this.#call, keepMs });
+  /** `Keyspace.put()` would round the TTL up to whole seconds. */
+  #putExpiring(key: string, kept: Kept<Value>, ttlMs: number): Promise<unknown> {
     const { core } = this.#store;
-    // `Keyspace.put()` would round the TTL up to whole seconds.
-    return core.startCall('value', () => {
-      checkNumber('keepMs', keepMs, { min: 1, max: durationMsMax });
+    const { executor } = core;
+    return core.startCall<unknown>('value', () => {
+      checkNumber('keepMs', ttlMs, { min: 1, max: durationMsMax });
       const { ranges, format } = this.#kept.part();
-      const args = [ranges.written(key), Math.ceil(keepMs)] as const;
-      const body = encodeForCall(format, kept, core.executor.cluster) as Uint8Array;
-      return core.executor.run(putKey, args, this.#call, [body]);
+      const [at, keepMs] = [ranges.written(key), Math.ceil(ttlMs)];
+      const blobs = [encodeForCall(format, kept, executor.cluster) as Uint8Array];
+      // `putKey` is cheaper, but on plain etcd it takes a lease for each key.
+      return executor.cluster.isNative
+        ? executor.run(putKey, [at, keepMs], this.#call, blobs)
+        : executor.run(write, { changes: { puts: [at], keepMs } }, this.#call, blobs);
     });
   }
 

@@ -53,9 +53,10 @@ it.each([
 );
 
 it('hides a value as soon as its TTL has elapsed, before the cluster deletes it', async () => {
-  const t = maps(belowLevel());
+  const t = maps(rig('optimistic'));
   for (const key of 'ab') await t.map.put(key, 'value', 1_500);
   await t.pass(1_500);
+  expect(await keysOf(t.store)).toEqual(['m/a', 'm/b']);
   const lists = [await all(t.map.entries()), await all(t.map.unowned(''))];
   await t.map.touch('a', 9_000, () => 'touched');
   expect([lists, await t.map.get('a'), await t.map.getUnowned('a')]).toEqual([
@@ -137,6 +138,14 @@ it.each([
   const existed = await Promise.all([...'abcd'].map((key) => storage.delete(key)));
   expect([existed, await keysOf(t.store)]).toEqual([[true, true, false, false], []]);
   expect(t.requests.flat().filter((name) => name === 'get')).toHaveLength(reads);
+});
+
+it("Keyv's delete() reports no expired value that a store's first call wrote", async () => {
+  const t = rig();
+  const storage = new KeyvStorage(t.store);
+  await storage.set('a', 1, 100);
+  await t.pass(200);
+  expect(await storage.delete('a')).toBe(false);
 });
 
 it("Keyv's delete() keeps its place among the writes, and its result through a lost reply", async () => {
