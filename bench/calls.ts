@@ -8,7 +8,8 @@
  * `npm run bench -- calls [--only REGEX] [--ms N] [--scale FRACTION] [--profile] [--synced-only] [--against DIR]`.
  * `--ms` is the length of each measurement. The default only finds gaps, so confirm one with `--only` and `--ms 2000`.
  * `--scale` shrinks the 100,000. `--synced-only` replaces default Redis with the synced one, and `--against` with
- * another built checkout. Needs Linux and `redis-server`.
+ * another built checkout. Needs Linux, `redis-server` and an idle machine: a lone call is also charged for the
+ * heartbeats while it waits.
  */
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -53,15 +54,12 @@ async function time(
   return (1_000 * (system.exactCpuMs() - beforeMs)) / total(replies, 'count');
 }
 
-/** Gives the background work after a fill or a connection some time to end. */
-async function settle({ exactCpuMs }: Measuring, msMax: number): Promise<void> {
-  for (
-    let [leftMs, beforeMs] = [msMax, 0];
-    leftMs > 0 && exactCpuMs() - beforeMs > 15;
-    leftMs -= 50
-  ) {
-    beforeMs = exactCpuMs();
-    await sleep(50);
+/** Waits until the background work after a fill or a connection uses under a quarter of a core for `quietMs`. */
+async function settle({ exactCpuMs }: Measuring, quietMs: number, msMax: number): Promise<void> {
+  for (let leftMs = msMax; leftMs > 0; leftMs -= quietMs) {
+    const beforeMs = exactCpuMs();
+    await sleep(quietMs);
+    if (exactCpuMs() - beforeMs < quietMs / 4) return;
   }
 }
 
@@ -77,7 +75,8 @@ async function measureSuite(
   for (const system of systems)
     await system.run(() => ({ do: 'open', suite, count, isConnected: false }));
   await Promise.all(systems.map(({ run }) => run(() => ({ do: 'fill' }))));
-  await settle(ours!, 1_000);
+  // A large fill leaves about two seconds of work, with pauses in it.
+  await (count === few ? settle(ours!, 50, 1_000) : settle(ours!, 500, 3_000));
   const slow = new Set<string>();
   const entriesOf = (entries: number | 'all' = 1) => (entries === 'all' ? count : entries);
   for (const [row, [, redis, entries]] of rows) {
@@ -104,7 +103,7 @@ async function measureSuite(
   for (const system of systems) await system.run(() => ({ do: 'close' }));
   if (costs.get(rows[0]![0])!.bulk === undefined) return;
   await ours!.run(() => ({ do: 'open', suite, count, isConnected: true }));
-  await settle(ours!, 5_000);
+  await settle(ours!, 50, 5_000);
   await time(ours!, rows[0]![0], true);
   for (const [row, [, , entries]] of rows)
     costs.get(row)!.connected = (await time(ours!, row, slow.has(row))) / entriesOf(entries);
