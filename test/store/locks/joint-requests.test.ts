@@ -24,6 +24,18 @@ it('keeps the earlier locks while it waits, and gives the later ones back', asyn
   expect(await t.within(100, taking)).toBe('done');
 });
 
+it('gets its turn although each of its locks always has a holder and a waiter', async () => {
+  const t = rig();
+  let hasRun = false;
+  const singles = [...'abcabc'].map(async (name) => {
+    while (!hasRun) await t.other.lock(name, () => t.sleep(5));
+  });
+  await t.pass(12);
+  const list = t.store.lock([...'cab'], () => (hasRun = true));
+  await t.within(200, Promise.all([list, ...singles]));
+  expect(hasRun).toBe(true);
+});
+
 it('has freed the later locks when it reports that one is taken', async () => {
   const t = rig();
   await t.other.acquire('a');
