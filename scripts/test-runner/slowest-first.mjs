@@ -23,7 +23,6 @@ export const slowFiles = [
   'compat/upgrade',
   'compat/stores/stores',
   'compat/cluster',
-  'console/demo',
   'store/backends/worker-thread',
   'etcd/etcdctl',
   'real-disk/power-loss',

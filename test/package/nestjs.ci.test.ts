@@ -10,12 +10,15 @@ import { sized } from '../soak/sized.ts';
 import { deployNestReplicas } from './nest-deploy.ts';
 import { NewProject, runMsMax } from './new-project.ts';
 import { drainMs, secret, shutdownSuite, troubledApp } from './shutdown-suite.ts';
-import { orNewest } from './versions.ts';
+import { orNewest, usesNewest } from './versions.ts';
 
 const example = join(import.meta.dirname, '../../examples/nest');
 const pinned: string = JSON.parse(readFileSync(join(example, 'package.json'), 'utf8')).dependencies[
   '@nestjs/core'
 ];
+
+/** A release and the soak tier run everything. CI runs the shutdown suite only on `runService()`. */
+const isThorough = sized({ short: usesNewest, full: true });
 
 const troubledProvider = `{
   provide: 'troubled',
@@ -61,21 +64,26 @@ describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
       writeFileSync(join(cwd, 'dist/troubled.js'), main);
     }, runMsMax);
 
-    shutdownSuite({
-      launch: ({ trouble: TROUBLE, port: PORT, dataDir: DATA_DIR, bucket: STORE_BUCKET }) => {
-        const FLEET = JSON.stringify({ secret, drainMs, listen: '127.0.0.1:0' });
-        const env = { TROUBLE, PORT, HOST: '127.0.0.1', DATA_DIR, STORE_BUCKET, FLEET };
-        return new Program('nest', join(cwd, 'dist/troubled.js'), [], '', { cwd, env });
-      },
-      // Before version 12, Nest exits with 1 as soon as a hook throws.
-      ends: {
-        setup: null,
-        start: null,
-        none: null,
-        throw: Number.parseInt(version, 10) < 12 ? 1 : null,
-        hang: 'stays',
-      },
-    });
+    if (isThorough) {
+      shutdownSuite({
+        launch: ({ trouble: TROUBLE, port: PORT, dataDir: DATA_DIR, bucket: STORE_BUCKET }) => {
+          const FLEET = JSON.stringify({ secret, drainMs, listen: '127.0.0.1:0' });
+          const env = { TROUBLE, PORT, HOST: '127.0.0.1', DATA_DIR, STORE_BUCKET, FLEET };
+          return new Program('nest', join(cwd, 'dist/troubled.js'), [], '', { cwd, env });
+        },
+        // Before version 12, Nest exits with 1 as soon as a hook throws.
+        ends: {
+          setup: null,
+          start: null,
+          none: null,
+          throw: Number.parseInt(version, 10) < 12 ? 1 : null,
+          hang: 'stays',
+        },
+      });
+
+      test('three replicas keep their cache and schedules through a rolling deploy', () =>
+        deployNestReplicas(cwd));
+    }
 
     test('the example compiles, and finishes its jobs through a kill and SIGTERM', async () => {
       const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read' };
@@ -116,9 +124,6 @@ describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
       await restoreCluster({ bucket: join(cwd, 'bucket'), force: true });
       expect(await app.ended()).toBe(1);
     });
-
-    test('three replicas keep their cache and schedules through a rolling deploy', () =>
-      deployNestReplicas(cwd));
 
     test('ES modules with memoryStore() start and stop in order, as the manual shows', () => {
       const page = readFileSync(join(example, '../../docs/guides/nestjs.md'), 'utf8');

@@ -6,14 +6,15 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sized } from '../soak/sized.ts';
 import { NewProject } from './new-project.ts';
 import { RuntimeProcesses } from './runtime-processes.ts';
-import { bun, deno, node, type Runtime } from './runtimes.ts';
+import { bun, deno, node, oldestNodeVersion, type Runtime } from './runtimes.ts';
 import { smoke } from './smoke.ts';
 
 const project = new NewProject();
 beforeAll(() => project.installPackage('jest@30.5.2'));
 afterAll(() => project.remove());
 
-// oldest-node.ci.test.ts covers the oldest Node.
+it('passes the smoke test on the oldest Node', () =>
+  smoke(project, node(project, oldestNodeVersion)));
 it('passes the smoke test on the newest Node', () => smoke(project, node(project, 'latest')));
 
 describe.each([

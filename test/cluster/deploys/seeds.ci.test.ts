@@ -6,7 +6,7 @@ import { runRandomDeploys } from '../rigs/random-deploys.ts';
 import { runRandomRecoveries } from '../rigs/random-recoveries.ts';
 import { runRandomWrites } from '../rigs/random-writes.ts';
 
-const seedsMin = sized({ short: 8, full: 15 });
+const seedsMin = sized({ short: 4, full: 15 });
 const seedsMax = 60;
 
 test('the cluster keeps its guarantees under random deploys and faults, including a lack of space', async () => {
@@ -39,7 +39,8 @@ test.each([
 
 test("the cluster keeps the guarantees of `recover: 'auto'` under random losses", async () => {
   let recoveries = 0;
-  for (let seed = 1; seed <= 13; seed++) recoveries += await runRandomRecoveries(seed);
+  for (let seed = 1; seed <= sized({ short: 6, full: 13 }); seed++)
+    recoveries += await runRandomRecoveries(seed);
   expect(recoveries).toBeGreaterThan(5);
 });
 

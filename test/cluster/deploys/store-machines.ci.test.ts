@@ -13,9 +13,10 @@ afterEach(() => void vi.restoreAllMocks());
 it('breaks no promise through canaries, rollbacks, faults, restores and recoveries', async () => {
   const covered = new Set<string>();
   const wanted = ['a compaction', 'a restore', 'no-space', 'refused', 'timeout'];
-  const seedsMin = sized({ short: 2, full: 100 });
-  for (let seed = 1; seed <= seedsMin || wanted.some((each) => !covered.has(each)); seed++) {
-    expect(seed, `covered only ${[...covered]}`).toBeLessThan(seedsMin + 20);
+  // Seed 5 is the first with a compaction.
+  const { first, last } = sized({ short: { first: 5, last: 6 }, full: { first: 1, last: 100 } });
+  for (let seed = first; seed <= last || wanted.some((each) => !covered.has(each)); seed++) {
+    expect(seed, `covered only ${[...covered]}`).toBeLessThan(last + 20);
     const { violations, seen, story } = await runMachineDeploys(seed);
     expect(violations, `seed ${seed}\n${story}`).toEqual({});
     for (const each of seen) covered.add(each);

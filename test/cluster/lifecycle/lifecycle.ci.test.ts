@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import * as changes from '../../../src/cluster/record/record-changes.ts';
 import { nextPhase, type Phase, type PhaseEvent } from '../../../src/cluster/replica/phase.ts';
 import { nextRoleAction, unreadiness } from '../../../src/cluster/roles/role-plan.ts';
+import { sized } from '../../soak/sized.ts';
 import { search } from './search.ts';
 import { initialState, type Rules } from './world.ts';
 
@@ -13,7 +14,7 @@ test.each([
   [0, 1, 2],
   [0, 2, 1],
   [1, 1, 3],
-  [2, 1, 2],
+  [2, 1, sized({ short: 1, full: 2 })],
   [3, 0, 2],
   [3, 1, 1],
 ] as const)(
