@@ -4,11 +4,12 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
 import { patienceMs, until } from '../processes/waiting.ts';
 
-const executablePath = '/usr/bin/chromium';
+/** It needs a third less CPU than the full browser, which draws a window around each page. */
+const executablePath = '/usr/bin/chromium-headless-shell';
 
 export interface Pages {
-  /** Opens a page in a fresh browser context. */
-  open(url: string): Promise<Page>;
+  /** Opens a page in a fresh browser context. Animations are costly, so a test must ask for them. */
+  open(url: string, options?: { readonly animates: boolean }): Promise<Page>;
 }
 
 /** Call it while defining tests. It provides a browser for their duration. */
@@ -22,7 +23,7 @@ export function browserPages(): Pages {
     browser = await chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-gpu'] });
   });
   beforeEach((context) => {
-    context.skip(browser === undefined, 'needs the Debian package chromium');
+    context.skip(browser === undefined, 'needs the Debian package chromium-headless-shell');
     problems = [];
   });
   afterEach(async () => {
@@ -31,8 +32,11 @@ export function browserPages(): Pages {
   });
   afterAll(() => browser?.close());
   return {
-    async open(url) {
-      const context = await browser.newContext({ viewport: { width: 1280, height: 900 } });
+    async open(url, options) {
+      const context = await browser.newContext({
+        viewport: { width: 1280, height: 900 },
+        reducedMotion: options?.animates ? 'no-preference' : 'reduce',
+      });
       context.setDefaultTimeout(patienceMs);
       const page = await context.newPage();
       page.on('pageerror', (error) => problems.push(String(error)));

@@ -42,7 +42,7 @@ test('the laboratory page is one file of under 800 kB', () => {
 });
 
 test('killing the leader from the page elects another, and a copied link reopens the same moment of the simulation', async () => {
-  const page = await pages.open(pathToFileURL(file).href);
+  const page = await pages.open(pathToFileURL(file).href, { animates: true });
   await page.getByRole('button', { name: '10×' }).click();
   const first = await leaderOf(page);
   await member(page, `${first.name}, Leader`).press('Enter');
