@@ -11,7 +11,7 @@ import type { BusySessions } from './busy-sessions.ts';
 import { FieldUse, untracked } from './field-use.ts';
 import { changedFields, merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
-import { overwriting } from './overwriting.ts';
+import { MissedSaves, overwriting } from './overwriting.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
 import type { Found, Seen, SessionMap } from './session-map.ts';
 import { contentsOf } from './stamp.ts';
@@ -106,7 +106,8 @@ export class OpenSession {
     const text = untracked(this.#object, () => jsonText({ value: this.#object }));
     const own: SessionContent = JSON.parse(text).value;
     const assigned = [...(this.#use?.assigned ?? [])];
-    const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored);
+    const missed = new MissedSaves(map);
+    const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored, missed);
     return this.#write(contents, async (known) => {
       const isNew = this.#baseText === undefined && generation === undefined;
       const seen = isNew
@@ -158,8 +159,9 @@ export class OpenSession {
     own: SessionContent,
     ttlMs: number,
     stored: Found<SessionContent>,
+    missed: MissedSaves,
   ): Promise<Draft<SessionContent> | undefined> {
-    const { map, overlaps, busy } = this.#host;
+    const { overlaps, busy } = this.#host;
     const base = this.#baseText && JSON.parse(this.#baseText).value;
     const merged = base && merge({ base, own: { ...own }, stored: { ...stored.value } }, this.#use);
     if (!merged) {
@@ -167,7 +169,7 @@ export class OpenSession {
       await this.#checkWasCurrent(stored);
       this.hasOthersCookie = false;
       const before = base && { value: base, revision: this.#firstRevision ?? 0 };
-      const draft = await overwriting(map, before, stored, { session: own, ttlMs });
+      const draft = await overwriting(missed, before, stored, { session: own, ttlMs });
       return draft && { ...draft, settlesMs: await overlaps.settlesMs() };
     }
     const settings = cookieSettingsOf(base);

@@ -20,8 +20,55 @@ interface Clearing {
   readonly isOfLists: boolean;
 }
 
+/** What the missed saves up to a revision have cleared. */
+interface Search {
+  readonly revision: number;
+  readonly clearings: Clearing[];
+  /** False if some of them could not be read. */
+  readonly isComplete: boolean;
+}
+
 type Path = readonly string[];
-type History = Pick<SessionMap<object>, 'readPrevious'>;
+
+/**
+ * The saves that one save has missed. Its later attempts read only the new ones: otherwise each would take
+ * longer than the last, and never get ahead of a busy session's next save.
+ */
+export class MissedSaves {
+  readonly #map: SessionMap<object>;
+  /** By their paths. Each attempt adds at most one. */
+  readonly #searches = new Map<string, Search>();
+
+  constructor(map: SessionMap<object>) {
+    this.#map = map;
+  }
+
+  /** Finds those that cleared one of `paths`, newest first. */
+  async search(base: Base, stored: Found<object>, paths: readonly Path[]): Promise<Search> {
+    const key = JSON.stringify(paths);
+    const earlier = this.#searches.get(key);
+    const sinceRevision = earlier?.revision ?? base.revision;
+    const clearings: Clearing[] = [];
+    let newer = stored;
+    for (let left = versionsMax; left > 0 && newer.seen.revision > sinceRevision; left--) {
+      const older = await this.#map.readPrevious(newer.seen);
+      if (older === undefined) break;
+      const cleared = paths.filter(
+        (path) => isBlank(valueAt(newer.value, path)) && !isBlank(valueAt(older.value, path)),
+      );
+      const isOfLists = cleared.every((path) => isListAt(path, base.value));
+      if (cleared.length > 0) clearings.push({ value: newer.value, isOfLists });
+      newer = older;
+    }
+    const search = {
+      revision: stored.seen.revision,
+      clearings: [...clearings, ...(earlier?.clearings ?? [])],
+      isComplete: newer.seen.revision <= sinceRevision && (earlier?.isComplete ?? true),
+    };
+    this.#searches.set(key, search);
+    return search;
+  }
+}
 
 /**
  * What a request saves in place of overlapping saves, which may include a logout. Undefined if it saves nothing.
@@ -29,7 +76,7 @@ type History = Pick<SessionMap<object>, 'readPrevious'>;
  * A save that may be a logout itself is never dropped: it leaves cleared whatever the others have cleared.
  */
 export async function overwriting(
-  history: History,
+  missed: MissedSaves,
   base: Base | undefined,
   stored: Found<object>,
   { session: own, ttlMs }: Draft<object>,
@@ -39,7 +86,7 @@ export async function overwriting(
     return { session: { ...stored.value, cookie: Object(own).cookie }, ttlMs };
   const loaded = { ...base?.value, cookie: undefined };
   const mayLogOut = removesValue(loaded, own);
-  const clearings = base ? await refilled(history, { ...base, value: loaded }, stored, own) : [];
+  const clearings = base ? await refilled(missed, { ...base, value: loaded }, stored, own) : [];
   if (clearings === undefined)
     return mayLogOut ? { session: own, ttlMs: 0, fields: [] } : undefined;
   // Carts and flash messages are emptied and refilled all the time, so a list is no sign of a login.
@@ -55,32 +102,19 @@ export async function overwriting(
  * Undefined if the history is gone, and the save would bring a replaced value back.
  */
 async function refilled(
-  history: History,
+  missed: MissedSaves,
   base: Base,
   stored: Found<object>,
   own: object,
 ): Promise<Clearing[] | undefined> {
-  const isList = (path: Path): boolean => Array.isArray(valueAt(base.value, path));
   const isUntouched = (path: Path): boolean => isSameAt(path, base.value, own);
   const filled = filledPaths(base.value, stored.value, []);
   const replaced = filled.filter((path) => !isSameAt(path, base.value, stored.value));
   if (replaced.length === 0) return [];
   // A request that has changed a list keeps its own version of it.
-  const paths = filled.filter((path) => !isList(path) || isUntouched(path));
-  const clearings: Clearing[] = [];
-  let newer = stored;
-  for (let left = versionsMax; left > 0; left--) {
-    if (newer.seen.revision <= base.revision) return clearings;
-    const older = await history.readPrevious(newer.seen);
-    if (older === undefined) break;
-    const cleared = paths.filter(
-      (path) => isBlank(valueAt(newer.value, path)) && !isBlank(valueAt(older.value, path)),
-    );
-    if (cleared.length > 0)
-      clearings.push({ value: newer.value, isOfLists: cleared.every(isList) });
-    newer = older;
-  }
-  return replaced.some(isUntouched) ? undefined : clearings;
+  const paths = filled.filter((path) => !isListAt(path, base.value) || isUntouched(path));
+  const { clearings, isComplete } = await missed.search(base, stored, paths);
+  return isComplete || !replaced.some(isUntouched) ? clearings : undefined;
 }
 
 /** Where both have a value. */
@@ -94,6 +128,8 @@ function filledPaths(before: unknown, after: unknown, path: Path): Path[] {
 
 const valueAt = (session: unknown, path: Path): unknown =>
   path.reduce((value, name) => Object(value)[name], session);
+
+const isListAt = (path: Path, session: object): boolean => Array.isArray(valueAt(session, path));
 
 const isSameAt = (path: Path, one: object, other: object): boolean =>
   JSON.stringify(valueAt(one, path)) === JSON.stringify(valueAt(other, path));

@@ -5,7 +5,7 @@ import { jsonText } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
 import { takeLoaded } from './load-links.ts';
-import { overwriting } from './overwriting.ts';
+import { MissedSaves, overwriting } from './overwriting.ts';
 import { replaceSession } from './replace.ts';
 import { type Seen, SessionMap } from './session-map.ts';
 
@@ -97,10 +97,11 @@ export class StoredSessions implements Sessions {
     // An overlapping save may have been a logout that only cleared a field.
     const before = base && { value: JSON.parse(base.text).value, revision: base.revision };
     const own: SessionContent = JSON.parse(jsonText(session));
+    const missed = new MissedSaves(this.map);
     const written = await replaceSession(this.map, {
       id,
       generation,
-      draftFor: (stored) => overwriting(this.map, before, stored, { session: own, ttlMs }),
+      draftFor: (stored) => overwriting(missed, before, stored, { session: own, ttlMs }),
     });
     // The old revision stays, because the object may still hold values that the record has lost.
     const next = base ?? written;

@@ -145,6 +145,31 @@ it('without the history, a save brings no replaced value back', async () => {
 });
 
 it.each([
+  ['stays logged in', ['ada'], 'ada'],
+  ['has logged out for the next', [null, 'bob'], null],
+])('a slow save catches up with a busy session whose user %s', async (_, users, expected) => {
+  const t = await loggedIn();
+  let views = 1;
+  const save = async (fields = {}) =>
+    t.set('id', Object.assign(await t.load(), { views: ++views }, fields));
+  await save({ flash: 'saved' });
+  const slow = await t.load();
+  for (const user of users) await save({ user });
+  while (views < 100) await save();
+  const { readPrevious } = SessionMap.prototype;
+  let reads = 0;
+  const spy = vi.spyOn(SessionMap.prototype, 'readPrevious');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(async function (this: SessionMap<unknown>, seen) {
+    if (++reads % 10 === 0) await save();
+    return readPrevious.call(this, seen);
+  });
+  await t.set('id', Object.assign(slow, { flash: null }));
+  expect(await t.get('id')).toMatchObject({ user: expected, flash: null });
+  expect(reads).toBeLessThan(200);
+});
+
+it.each([
   ['destroys the session', undefined],
   ['clears a field', undefined],
   ['clears a field', 'id'],
