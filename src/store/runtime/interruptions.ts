@@ -30,6 +30,8 @@ const latest = new WeakMap<object, Sighting>();
 const latestAnywhere = new WeakMap<Work, Sighting>();
 /** The context of the synchronous run that has just read a signal. */
 let reading: HandlerContext | undefined;
+/** The contexts of code that continues such a run. A pool that was already busy has none of them. */
+const readers = new WeakSet<HandlerContext>();
 
 const partsOf = ({ work, call }: HandlerContext): object[] =>
   [work, work?.job, call?.step].filter((part) => part !== undefined);
@@ -52,6 +54,7 @@ export function noteStopSeen(owner: HandlerContext): void {
     // Microtasks that are already queued have the old context, and later ones run after this one.
     const own = handlerContext.fork();
     reading = own;
+    readers.add(own);
     void Promise.resolve().then(() => {
       if (reading === own) reading = undefined;
     });
@@ -72,9 +75,8 @@ export function beginPush(queue: string): DirectPush | undefined {
   const caller = handlerContext.current;
   const job = caller.work?.job;
   if (job === undefined || !latest.has(job)) return undefined;
-  const isByReader = caller === reading;
-  if (!isByReader && job.init.item?.queue !== queue) return undefined;
-  return { sightings: sightingsOf(job, [caller]), isByReader };
+  if (caller !== reading && job.init.item?.queue !== queue) return undefined;
+  return { sightings: sightingsOf(job, [caller]), isByReader: readers.has(caller) };
 }
 
 /** Passes on the answer to a push, and notes whether it was a follow-up. */

@@ -264,10 +264,11 @@ describe.each<[string, Push]>([
   });
 });
 
-it('a follow-up need not be awaited', async () => {
+it.each(['at once', 'later'])('a follow-up that is pushed %s need not be awaited', async (when) => {
   const t = rig();
   void t.queue.work(async (_, { signal }) => {
     while (!signal.aborted) await t.sleep(100);
+    if (when === 'later') await t.store.put('progress', 'half');
     void t.queue.push(2, { id: 'rest' });
   });
   await t.queue.push(1, { id: 'job' });
