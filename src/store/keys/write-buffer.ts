@@ -163,8 +163,8 @@ export class WriteBuffer {
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
-        if (this.owner !== undefined) noteOwnPush(this.owner);
-        else this.directPush ??= beginPush(prepared.push.queue);
+        if (this.owner !== undefined) noteOwnPush(this.owner, prepared.push);
+        else this.directPush ??= beginPush(prepared.push);
         return prepared.id;
       },
       publish: (topic, value) => {

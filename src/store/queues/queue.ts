@@ -138,7 +138,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const described = describePush(context, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
         const pushing = new PendingPush(context, described, options).start(body, this.#settings);
-        return answerPush(beginPush(context.queue), pushing);
+        return answerPush(beginPush(described.push), pushing);
       }),
     );
   }

@@ -41,7 +41,7 @@ export async function sendOrStartRun(
   const event = describeEvent(queue, given, options);
   // A run may send an event to itself, which is no push of its own id.
   const { push } = describePush(context, { ...options, id: idText(given[0]), ifExists: 'ignore' });
-  const direct = beginPush(queue);
+  const direct = beginPush({ queue });
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
   const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.

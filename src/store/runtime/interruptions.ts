@@ -8,7 +8,7 @@
  * A follow-up is a push after the handler last saw the stop. An earlier one is part of its ordinary work.
  * The async context does not show who pushes, because a pool runs others' callbacks in it. So a push
  * without the handler's `writes` counts only if it goes to the job's own queue, or begins in the
- * synchronous run that read the signal. It must not fail.
+ * synchronous run that read the signal. It must not fail, or be ignored for having the job's own id.
  */
 import { type HandlerContext, handlerContext } from './handler-context.ts';
 import type { Work } from './work.ts';
@@ -22,6 +22,13 @@ interface Sighting {
 export interface DirectPush {
   readonly sightings: readonly Sighting[];
   readonly isByReader: boolean;
+}
+
+interface Push {
+  readonly queue: string;
+  readonly id?: string | undefined;
+  /** Absent for `'ignore'`. */
+  readonly ifExists?: string | undefined;
 }
 
 /** By job, `once()` call and step. */
@@ -63,19 +70,22 @@ export function noteStopSeen(owner: HandlerContext): void {
     latestAnywhere.set(job, { followUps: 0 });
 }
 
+const isIgnored = ({ queue, id, ifExists }: Push, { init: { item } }: Work): boolean =>
+  item?.queue === queue && item.id === id && ifExists === undefined;
+
 /** @param owner the handler whose `writes` take the push */
-export function noteOwnPush(owner: HandlerContext): void {
+export function noteOwnPush(owner: HandlerContext, push: Push): void {
   const job = owner.work?.job;
-  if (job === undefined || !latest.has(job)) return;
+  if (job === undefined || !latest.has(job) || isIgnored(push, job)) return;
   for (const sighting of sightingsOf(job, [owner, handlerContext.current])) sighting.followUps += 1;
 }
 
 /** Undefined if the push that begins now cannot be a follow-up. Pass the result to {@link answerPush}. */
-export function beginPush(queue: string): DirectPush | undefined {
+export function beginPush(push: Push): DirectPush | undefined {
   const caller = handlerContext.current;
   const job = caller.work?.job;
-  if (job === undefined || !latest.has(job)) return undefined;
-  if (caller !== reading && job.init.item?.queue !== queue) return undefined;
+  if (job === undefined || !latest.has(job) || isIgnored(push, job)) return undefined;
+  if (caller !== reading && job.init.item?.queue !== push.queue) return undefined;
   return { sightings: sightingsOf(job, [caller]), isByReader: readers.has(caller) };
 }
 

@@ -288,6 +288,25 @@ it('a push that fails is no follow-up', async () => {
   expect((await t.remote.get('job'))?.state).toBe('waiting');
 });
 
+it.each([
+  ['ignore', 1],
+  ['replace', 2],
+] as const)("a push of its own id with '%s' leaves work to do", async (ifExists, value) => {
+  for (const how of ['directly', 'in a batch', 'with its writes']) {
+    const t = rig();
+    const own = { id: 'job', ifExists };
+    void t.queue.work(async (_, { signal, writes }) => {
+      while (!signal.aborted) await t.sleep(100);
+      if (how === 'directly') await t.queue.push(2, own);
+      else if (how === 'in a batch') await t.queue.pushMany([{ value: 2, ...own }]);
+      else writes.push(t.queue, 2, own);
+    });
+    await t.queue.push(1, { id: 'job' });
+    await stopSoon(t);
+    expect(await t.remote.get('job'), how).toMatchObject({ state: 'waiting', value });
+  }
+});
+
 /** Runs one task at a time, and starts each in the async context of the one before. */
 function newPool() {
   const tasks: (() => Promise<void>)[] = [];
