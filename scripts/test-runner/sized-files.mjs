@@ -12,7 +12,7 @@ export const sizedFiles = [
   'test/compat/rollback.ci.test.ts',
   'test/compat/stored-histories.ci.test.ts',
   'test/compat/upgrade.ci.test.ts',
-  'test/console/demo.release.test.ts',
+  'test/console/demo.ci.test.ts',
   'test/corruption/flipped-bits.ci.test.ts',
   'test/etcd/differential.ci.test.ts',
   'test/gossip/interop.ci.test.ts',

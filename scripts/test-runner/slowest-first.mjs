@@ -23,6 +23,7 @@ export const slowFiles = [
   'compat/upgrade',
   'compat/stores/stores',
   'compat/cluster',
+  'console/demo',
   'store/backends/worker-thread',
   'etcd/etcdctl',
   'real-disk/power-loss',

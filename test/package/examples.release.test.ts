@@ -19,7 +19,7 @@ afterAll(() => project.remove());
 const timeoutMs = 600_000;
 
 /**
- * reloads.soak.test.ts runs the PM2 example, and demo.release.test.ts the shop. Next.js takes far
+ * reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop. Next.js takes far
  * longer to install and build than the other frameworks. nestjs.ci.test.ts runs Nest, and
  * chat.ci.test.ts the chat.
  */

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { request } from '../processes/kv-rest-process.ts';
 import { until } from '../processes/waiting.ts';
 import { skipOnWindows } from '../processes/windows.ts';
@@ -166,17 +166,6 @@ test('`npm start -- timeline` runs, and an unknown program name lists the valid 
   const unknown = new Started(['nonsense']);
   expect(await unknown.ended()).toBe(1);
   expect(unknown.output).toMatch(/no program "nonsense"[\s\S]*kv-rest[\s\S]*timeline/);
-});
-
-test('npm start serves the demo shop, and stops on Ctrl-C', async (context) => {
-  skipOnWindows(context, 'signals');
-  const demo = new Started(['--port', '0']);
-  onTestFinished(async () => void (await demo.end('SIGTERM')));
-  await until('the shop', () => !demo.running || demo.output.includes('Ctrl-C'));
-  expect(demo.running, demo.output).toBe(true);
-  const page = await fetch(/Shop: +(\S+)/.exec(demo.output)![1]!);
-  expect([page.status, await page.text()]).toEqual([200, expect.stringMatching(/shop/i)]);
-  expect(await demo.end()).toBe(0);
 });
 
 test('the demo says what to do about a port that it cannot use', async () => {
