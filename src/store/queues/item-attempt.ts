@@ -240,7 +240,10 @@ export class ItemAttempt implements TimedAttempt {
     this.aborted = true;
     this.#unwanted?.fire(reason);
     const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
-    if (this.#handling.host === this) this.#handling.signal.abort(() => reason, onSeen);
+    if (this.#handling.host === this)
+      handlerContext.extend({ stopping: isStop ? this.work : undefined }, () =>
+        this.#handling.signal.abort(() => reason, onSeen),
+      );
     this.steps?.state.abort(isStop);
     for (const writer of this.output?.unrecorded.values() ?? []) writer.interrupt();
     if (this.#ending !== undefined || this.#stopped !== undefined) return;

@@ -83,10 +83,12 @@ export function noteOwnPush(owner: HandlerContext, push: Push): void {
 /** Undefined if the push that begins now cannot be a follow-up. Pass the result to {@link answerPush}. */
 export function beginPush(push: Push): DirectPush | undefined {
   const caller = handlerContext.current;
-  const job = caller.work?.job;
+  const { stopping } = caller;
+  const job = (stopping ?? caller.work)?.job;
   if (job === undefined || !latest.has(job) || isIgnored(push, job)) return undefined;
   if (caller !== reading && job.init.item?.queue !== push.queue) return undefined;
-  return { sightings: sightingsOf(job, [caller]), isByReader: readers.has(caller) };
+  const sightings = sightingsOf(job, [stopping ? { work: stopping } : caller]);
+  return { sightings, isByReader: stopping !== undefined || readers.has(caller) };
 }
 
 /** Passes on the answer to a push, and notes whether it was a follow-up. */

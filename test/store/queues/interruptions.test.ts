@@ -277,6 +277,23 @@ it.each(['at once', 'later'])('a follow-up that is pushed %s need not be awaited
   expect(states).toEqual(['completed', 'waiting']);
 });
 
+it.each([
+  ['shutdown', 'q', 'completed'],
+  ['stop', 'q', 'completed'],
+  ['stop', 'another', 'waiting'],
+])('at a %s, a listener that pushes to queue %s leaves the job %s', async (how, name, state) => {
+  const t = rig();
+  const stop = new AbortController();
+  const queue = name === 'another' ? t.store.queue(name) : t.queue;
+  void t.queue.work(
+    (_, { signal }) => new Promise((resolve) => (signal.onabort = () => resolve(queue.push(2)))),
+    { signal: stop.signal },
+  );
+  await t.queue.push(1, { id: 'job' });
+  await stopSoon(t, how === 'stop' ? () => stop.abort() : undefined);
+  expect((await t.remote.get('job'))?.state).toBe(state);
+});
+
 it('a push that fails is no follow-up', async () => {
   const t = rig();
   void t.queue.work(async (_, { signal }) => {
