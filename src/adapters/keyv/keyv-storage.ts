@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { readNumber, readOptions } from '../../base/known-options.ts';
+import { partsOf } from '../../store/shared-cache/parts.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
@@ -9,6 +10,9 @@ import { TtlMap } from '../ttl-map.ts';
 import { type CachedKey, CachedKeyv } from './cached-keyv.ts';
 import { beginningOf, placeOf, unprefixedMark } from './names.ts';
 import { Namespaces } from './namespaces.ts';
+
+/** Of one `getMany()` or `deleteMany()`. More would block the event loop, and time out in the store's queue. */
+const callsInFlightMax = 1_000;
 
 /** Options of {@link KeyvStorage}. */
 export interface KeyvStorageOptions {
@@ -104,7 +108,7 @@ export class KeyvStorage {
 
   /** The values in the order of the keys. */
   async getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    if (!this.#cached) return Promise.all(keys.map((key) => this.get<Value>(key)));
+    if (!this.#cached) return inParts(keys, (key) => this.get<Value>(key));
     const values = await this.#cached.getMany(keys.map((key) => this.#cachedKey(key)));
     return values as (Value | undefined)[];
   }
@@ -146,7 +150,7 @@ export class KeyvStorage {
   /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     const existed = await (this.#cached?.deleteMany(keys.map((key) => this.#cachedKey(key))) ??
-      Promise.all(keys.map((key) => this.delete(key))));
+      inParts(keys, (key) => this.delete(key)));
     // The result type is that of Keyv 5.
     return (this.#isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
@@ -223,6 +227,16 @@ export class KeyvStorage {
     const place = placeOf(this.namespace) + rest;
     return [place, ...new Set([legacy + rest, key].filter((older) => older !== place))];
   }
+}
+
+async function inParts<Result>(
+  keys: readonly string[],
+  call: (key: string) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const part of partsOf(keys, callsInFlightMax))
+    results.push(...(await Promise.all(part.map(call))));
+  return results;
 }
 
 /** 0 means no expiry. Keyv 5 passes on a TTL that is text, as from an environment variable. */
