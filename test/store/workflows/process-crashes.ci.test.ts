@@ -116,7 +116,11 @@ it('an order workflow ships or refunds every order, and reruns no recorded step,
     await replace(Number(victim?.name[1] ?? 0), 'SIGKILL');
   }
   await orders.resume();
-  await Promise.all(numbers(100).map((at) => orders.send(`${10 * at}`, 'approval')));
+  for (const id of numbers(100).map((at) => `${10 * at}`)) {
+    // Under a killed worker's claim, the run may have crashed at its guard, and so keeps the old path.
+    await until(`order ${id}`, async () => (await orders.get(id))?.state === 'sleeping', slowMs);
+    await orders.send(id, 'approval');
+  }
   await until('all orders', async () => (await orders.size()) === 0, slowMs);
 
   const trace = lines().map((line): Line => JSON.parse(line));
