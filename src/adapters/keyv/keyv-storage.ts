@@ -2,17 +2,14 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { readNumber, readOptions } from '../../base/known-options.ts';
-import { partsOf } from '../../store/shared-cache/parts.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
 import { TtlMap } from '../ttl-map.ts';
+import { inParts, OrderedWrites } from './batches.ts';
 import { type CachedKey, CachedKeyv } from './cached-keyv.ts';
 import { beginningOf, placeOf, unprefixedMark } from './names.ts';
 import { Namespaces } from './namespaces.ts';
-
-/** Of one `getMany()` or `deleteMany()`. More would block the event loop, and time out in the store's queue. */
-const callsInFlightMax = 1_000;
 
 /** Options of {@link KeyvStorage}. */
 export interface KeyvStorageOptions {
@@ -57,6 +54,7 @@ export class KeyvStorage {
   readonly #values: TtlMap<unknown>;
   readonly #cached: CachedKeyv | undefined;
   readonly #namespaces: Namespaces;
+  readonly #writes = new OrderedWrites();
   #isAttached = false;
   #capabilities: 'unread' | 'read' | 'attached' = 'unread';
 
@@ -116,16 +114,12 @@ export class KeyvStorage {
   /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
     if (this.#cached) return (await this.setMany([{ key, value, ttl: ttlMs }]))[0]!;
-    const [place, ...older] = this.#placesOf(key);
-    await this.#values.put(place, value, ttlMsOf(ttlMs), this.namespace ?? '');
-    for (const legacy of older) await this.#values.deleteUnowned(legacy);
-    return true;
+    return this.#writes.run(() => this.#put({ key, value, ttl: ttlMs }));
   }
 
-  /** Writes several entries, not atomically. */
+  /** Writes several entries, not atomically. Without `cache`, later writes wait for a batch of over 1,000. */
   async setMany(entries: readonly KeyvEntry[]): Promise<boolean[]> {
-    if (!this.#cached)
-      return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+    if (!this.#cached) return this.#writes.runBatch(entries, (entry) => this.#put(entry));
     await this.#cached.setMany(
       entries.map(({ key, value, ttl }) => ({
         ...this.#cachedKey(key),
@@ -139,18 +133,13 @@ export class KeyvStorage {
   /** Deletes a key. @returns whether it existed */
   async delete(key: string): Promise<boolean> {
     if (this.#cached) return (await this.#cached.deleteMany([this.#cachedKey(key)]))[0]!;
-    const [place, ...older] = this.#placesOf(key);
-    const deletes = [
-      this.#values.expiresExactly ? this.#values.discard(place) : this.#values.delete(place),
-      ...older.map((legacy) => this.#values.deleteUnowned(legacy)),
-    ];
-    return (await Promise.all(deletes)).includes(true);
+    return this.#writes.run(() => this.#delete(key));
   }
 
   /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     const existed = await (this.#cached?.deleteMany(keys.map((key) => this.#cachedKey(key))) ??
-      inParts(keys, (key) => this.delete(key)));
+      this.#writes.runBatch(keys, (key) => this.#delete(key)));
     // The result type is that of Keyv 5.
     return (this.#isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
@@ -171,7 +160,7 @@ export class KeyvStorage {
     if (this.#cached) return this.#cached.clear(this.#namespaces.all);
     this.#ofKeyv5.requireOne();
     const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
-    await this.#values.clear(beginning);
+    await this.#writes.run(() => this.#values.clear(beginning));
     if (legacy === beginning) return;
     for await (const [key] of this.#values.unowned(legacy)) await this.#values.deleteUnowned(key);
   }
@@ -195,6 +184,22 @@ export class KeyvStorage {
     if (legacy === beginning) return;
     for await (const [key, value] of this.#values.unowned(legacy))
       yield [keyOf(key.slice(legacy.length)), value];
+  }
+
+  async #put({ key, value, ttl }: KeyvEntry): Promise<boolean> {
+    const [place, ...older] = this.#placesOf(key);
+    await this.#values.put(place, value, ttlMsOf(ttl), this.namespace ?? '');
+    for (const legacy of older) await this.#values.deleteUnowned(legacy);
+    return true;
+  }
+
+  async #delete(key: string): Promise<boolean> {
+    const [place, ...older] = this.#placesOf(key);
+    const deletes = [
+      this.#values.expiresExactly ? this.#values.discard(place) : this.#values.delete(place),
+      ...older.map((legacy) => this.#values.deleteUnowned(legacy)),
+    ];
+    return (await Promise.all(deletes)).includes(true);
   }
 
   /** Keyv 5 and 6 both call `on()`, but without `cache` only 5 assigns a namespace. */
@@ -227,16 +232,6 @@ export class KeyvStorage {
     const place = placeOf(this.namespace) + rest;
     return [place, ...new Set([legacy + rest, key].filter((older) => older !== place))];
   }
-}
-
-async function inParts<Result>(
-  keys: readonly string[],
-  call: (key: string) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (const part of partsOf(keys, callsInFlightMax))
-    results.push(...(await Promise.all(part.map(call))));
-  return results;
 }
 
 /** 0 means no expiry. Keyv 5 passes on a TTL that is text, as from an environment variable. */

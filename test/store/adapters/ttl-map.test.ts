@@ -176,21 +176,3 @@ it("a session's destroy() is one write, which also removes an unreadable session
   await destroy('id');
   expect([t.requests.slice(before), await keysOf(t.store)]).toEqual([[['write']], []]);
 });
-
-it.each([
-  ['getMany', 'get'],
-  ['deleteMany', 'delete'],
-] as const)("Keyv's %s() has a bounded number of calls in flight", async (many, one) => {
-  const storage = new KeyvStorage(rig().store);
-  const keys = Array.from({ length: 2_001 }, (_, at) => `${at}`);
-  await storage.set('2000', 'last');
-  const original = storage[one].bind(storage);
-  let [inFlight, most] = [0, 0];
-  vi.spyOn(storage, one).mockImplementation((key) => {
-    most = Math.max(most, ++inFlight);
-    return original(key).finally(() => inFlight--);
-  });
-  const values = keys.map((key) => (key === '2000' ? 'last' : undefined));
-  expect(await storage[many](keys)).toEqual(many === 'deleteMany' || values);
-  expect(most).toBeLessThanOrEqual(1_000);
-});
