@@ -37,7 +37,7 @@ function request(port: number): Promise<string> {
   }).catch(String);
 }
 
-it('no request fails during ten reloads by PM2', async () => {
+it('no request fails during ten reloads by PM2, and status names the worker with the member', async () => {
   const port = await freePort();
   const env = {
     ...process.env,
@@ -56,6 +56,22 @@ it('no request fails during ten reloads by PM2', async () => {
   onTestFinished(async () => void (await pm2('kill')));
   await pm2('start', 'ecosystem.config.cjs');
   await until('the workers to serve', async () => (await request(port)).startsWith('visits'));
+  const checkStatus = async () => {
+    const cli = [project.tool('quorate', 'dist', 'cli', 'main.js'), 'status', '--json'];
+    const { stdout } = await promisify(execFile)(
+      process.execPath,
+      [...cli, '--bucket', './bucket'],
+      {
+        cwd: join(project.folder, 'pm2'),
+      },
+    );
+    const workers = (await pm2('pid', 'app')).stdout.trim().split('\n').map(Number);
+    expect(workers).toHaveLength(3);
+    expect(JSON.parse(stdout).cluster.roles).toMatchObject([
+      { process: { pid: expect.toBeOneOf(workers) } },
+    ]);
+  };
+  await checkStatus();
   const responses: string[] = [];
   let isLoading = true;
   const load = Array.from({ length: 8 }, async () => {
@@ -71,6 +87,7 @@ it('no request fails during ten reloads by PM2', async () => {
   expect(responses.filter((body) => !body.startsWith('visits'))).toEqual([]);
   expect(responses.length).toBeGreaterThan(100);
   expect(await request(port)).toBe(`visits: ${responses.length + 2}\n`);
+  await checkStatus();
 });
 
 it("an application keeps the same open store through Next's hot reloads", async () => {
