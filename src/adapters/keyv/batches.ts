@@ -1,4 +1,4 @@
-/** Runs Keyv's bulk calls in parts, and keeps its writes in the order in which they were called. */
+/** Runs Keyv's bulk calls in parts, and keeps the writes of each key in the order in which they were called. */
 import { partsOf } from '../../store/shared-cache/parts.ts';
 
 /** Of one batch. More would block the event loop, and time out in the store's queue. */
@@ -15,26 +15,33 @@ export async function inParts<Item, Result>(
   return results;
 }
 
-/** Writes wait for a batch of several parts, because a later part could otherwise undo them. */
+/** A write waits for a batch of several parts that has its key, because a later part could undo it. */
 export class OrderedWrites {
-  /** Settles when the last such batch has ended. Absent if none is running. */
-  #batchEnded: Promise<unknown> | undefined;
+  /** The unfinished batches of several parts. They run one after another. */
+  readonly #batches: { readonly keys: ReadonlySet<string>; readonly ended: Promise<unknown> }[] =
+    [];
 
-  run<Result>(write: () => Promise<Result>): Promise<Result> {
-    return this.#batchEnded?.then(write) ?? write();
+  run<Result>(key: string, write: () => Promise<Result>): Promise<Result> {
+    const batch = this.#batches.findLast(({ keys }) => keys.has(String(key)));
+    return batch?.ended.then(write) ?? write();
+  }
+
+  /** For a write that may change any key. */
+  runLast<Result>(write: () => Promise<Result>): Promise<Result> {
+    return this.#batches.at(-1)?.ended.then(write) ?? write();
   }
 
   runBatch<Item, Result>(
     items: readonly Item[],
+    keyOf: (item: Item) => string,
     write: (item: Item) => Promise<Result>,
   ): Promise<Result[]> {
-    const results = this.run(() => inParts(items, write));
-    if (items.length <= callsInFlightMax) return results;
+    if (items.length <= callsInFlightMax)
+      return Promise.all(items.map((item) => this.run(keyOf(item), () => write(item))));
+    const results = this.runLast(() => inParts(items, write));
     const ended = Promise.allSettled([results]);
-    this.#batchEnded = ended;
-    void ended.then(() => {
-      if (this.#batchEnded === ended) this.#batchEnded = undefined;
-    });
+    this.#batches.push({ keys: new Set(items.map((item) => String(keyOf(item)))), ended });
+    void ended.then(() => this.#batches.shift());
     return results;
   }
 }

@@ -2,6 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { readNumber, readOptions } from '../../base/known-options.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
 import { callOptionsOf } from '../options.ts';
@@ -54,6 +55,7 @@ export class KeyvStorage {
   readonly #values: TtlMap<unknown>;
   readonly #cached: CachedKeyv | undefined;
   readonly #namespaces: Namespaces;
+  readonly #clock: Clock;
   readonly #writes = new OrderedWrites();
   #isAttached = false;
   #capabilities: 'unread' | 'read' | 'attached' = 'unread';
@@ -64,6 +66,7 @@ export class KeyvStorage {
     const { cache, prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
     this.#namespaces = new Namespaces(store.core.logger);
+    this.#clock = store.core.clock;
     if (cache === undefined) return;
     this.#cached = new CachedKeyv(cache, prefix, callOptionsOf(options));
     // Otherwise Keyv 6 would clear a namespace by iterating.
@@ -114,12 +117,20 @@ export class KeyvStorage {
   /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
     if (this.#cached) return (await this.setMany([{ key, value, ttl: ttlMs }]))[0]!;
-    return this.#writes.run(() => this.#put({ key, value, ttl: ttlMs }));
+    const calledMs = this.#clock.monotonicMs();
+    return this.#writes.run(key, () => this.#put({ key, value, ttl: ttlMs }, calledMs));
   }
 
-  /** Writes several entries, not atomically. Without `cache`, later writes wait for a batch of over 1,000. */
+  /** Writes several entries, not atomically. */
   async setMany(entries: readonly KeyvEntry[]): Promise<boolean[]> {
-    if (!this.#cached) return this.#writes.runBatch(entries, (entry) => this.#put(entry));
+    if (!this.#cached) {
+      const calledMs = this.#clock.monotonicMs();
+      return this.#writes.runBatch(
+        entries,
+        ({ key }) => key,
+        (entry) => this.#put(entry, calledMs),
+      );
+    }
     await this.#cached.setMany(
       entries.map(({ key, value, ttl }) => ({
         ...this.#cachedKey(key),
@@ -133,13 +144,13 @@ export class KeyvStorage {
   /** Deletes a key. @returns whether it existed */
   async delete(key: string): Promise<boolean> {
     if (this.#cached) return (await this.#cached.deleteMany([this.#cachedKey(key)]))[0]!;
-    return this.#writes.run(() => this.#delete(key));
+    return this.#writes.run(key, () => this.#delete(key));
   }
 
   /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     const existed = await (this.#cached?.deleteMany(keys.map((key) => this.#cachedKey(key))) ??
-      this.#writes.runBatch(keys, (key) => this.#delete(key)));
+      this.#writes.runBatch(keys, String, (key) => this.#delete(key)));
     // The result type is that of Keyv 5.
     return (this.#isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
@@ -160,7 +171,7 @@ export class KeyvStorage {
     if (this.#cached) return this.#cached.clear(this.#namespaces.all);
     this.#ofKeyv5.requireOne();
     const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
-    await this.#writes.run(() => this.#values.clear(beginning));
+    await this.#writes.runLast(() => this.#values.clear(beginning));
     if (legacy === beginning) return;
     for await (const [key] of this.#values.unowned(legacy)) await this.#values.deleteUnowned(key);
   }
@@ -186,9 +197,12 @@ export class KeyvStorage {
       yield [keyOf(key.slice(legacy.length)), value];
   }
 
-  async #put({ key, value, ttl }: KeyvEntry): Promise<boolean> {
+  /** The TTL counts from the call, like Keyv's own: Keyv 5 deletes the key if it reads an entry that has outlived that. */
+  async #put({ key, value, ttl }: KeyvEntry, calledMs: number): Promise<boolean> {
     const [place, ...older] = this.#placesOf(key);
-    await this.#values.put(place, value, ttlMsOf(ttl), this.namespace ?? '');
+    const ttlMs = ttlMsOf(ttl);
+    const leftMs = ttlMs && Math.ceil(ttlMs) - Math.floor(this.#clock.monotonicMs() - calledMs);
+    await this.#values.put(place, value, leftMs, this.namespace ?? '');
     for (const legacy of older) await this.#values.deleteUnowned(legacy);
     return true;
   }

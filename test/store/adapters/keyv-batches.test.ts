@@ -49,6 +49,30 @@ it.each([
   expect(await storage.get(last)).toBe(expected);
 });
 
+it('a write of another key does not wait for a batch', async () => {
+  const storage = new KeyvStorage(rig().store);
+  const spy = spyOn('put');
+  const writes = [calls.setMany(storage), storage.set('other', 'single')];
+  expect(spy.mock.lastCall?.[0]).toBe('other');
+  await Promise.all(writes);
+});
+
+it('a TTL counts from the call, however long its write has waited', async () => {
+  const t = rig();
+  const storage = new KeyvStorage(t.store);
+  spyOn('put').mockImplementationOnce(() => t.sleep(5_000));
+  const writes = Promise.all([
+    storage.setMany([...entries, { key: 'late', value: 1, ttl: 6_000 }]),
+    storage.set(last, 1, 6_000),
+    storage.set('1', 1, 4_000),
+  ]);
+  await t.pass(5_100);
+  await writes;
+  expect(await storage.hasMany(['late', last, '1'])).toEqual([true, true, false]);
+  await t.pass(1_000);
+  expect(await storage.hasMany(['late', last])).toEqual([false, false]);
+});
+
 it('a write waits for a batch that itself had to wait', async () => {
   const storage = new KeyvStorage(rig().store);
   const [first, second] = [calls.setMany(storage), calls.deleteMany(storage)];
@@ -60,8 +84,8 @@ it('a write waits for a batch that itself had to wait', async () => {
 it('a failed batch starts no further part, and does not fail the writes behind it', async () => {
   const storage = new KeyvStorage(rig().store);
   spyOn('put').mockRejectedValueOnce(new Error('failed'));
-  const [batch, single] = [calls.setMany(storage), storage.set('other', 'single')];
+  const [batch, single] = [calls.setMany(storage), storage.set('1', 'single')];
   await expect(batch).rejects.toThrow('failed');
   await single;
-  expect(await storage.getMany([last, 'other'])).toEqual([undefined, 'single']);
+  expect(await storage.getMany([last, '1'])).toEqual([undefined, 'single']);
 });
