@@ -241,7 +241,7 @@ export class ItemAttempt implements TimedAttempt {
     this.#unwanted?.fire(reason);
     const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
     if (this.#handling.host === this)
-      handlerContext.extend({ stopping: isStop ? this.work : undefined }, () =>
+      handlerContext.extend({ stopping: isStop ? { work: this.work } : undefined }, () =>
         this.#handling.signal.abort(() => reason, onSeen),
       );
     this.steps?.state.abort(isStop);

@@ -27,8 +27,8 @@ export interface LockScope {
 export interface HandlerContext {
   /** The innermost job, scheduled run or `once()`. */
   readonly work?: Work | undefined;
-  /** The job whose signal has called this listener. */
-  readonly stopping?: Work | undefined;
+  /** The job or step whose signal has called this listener. */
+  readonly stopping?: HandlerContext | undefined;
   /** The branch of a workflow, and the step if the caller is in its callback. */
   readonly call?: { readonly branch: object; readonly step?: object } | undefined;
   /** The `lock()` calls around the caller, innermost first. */

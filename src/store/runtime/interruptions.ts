@@ -70,8 +70,11 @@ export function noteStopSeen(owner: HandlerContext): void {
     latestAnywhere.set(job, { followUps: 0 });
 }
 
+/** The job's own item is still running, so `'replace-finished'` leaves it alone too. */
 const isIgnored = ({ queue, id, ifExists }: Push, { init: { item } }: Work): boolean =>
-  item?.queue === queue && item.id === id && ifExists === undefined;
+  item?.queue === queue &&
+  item.id === id &&
+  (ifExists === undefined || ifExists === 'replace-finished');
 
 /** @param owner the handler whose `writes` take the push */
 export function noteOwnPush(owner: HandlerContext, push: Push): void {
@@ -84,10 +87,10 @@ export function noteOwnPush(owner: HandlerContext, push: Push): void {
 export function beginPush(push: Push): DirectPush | undefined {
   const caller = handlerContext.current;
   const { stopping } = caller;
-  const job = (stopping ?? caller.work)?.job;
+  const job = (stopping ?? caller).work?.job;
   if (job === undefined || !latest.has(job) || isIgnored(push, job)) return undefined;
   if (caller !== reading && job.init.item?.queue !== push.queue) return undefined;
-  const sightings = sightingsOf(job, [stopping ? { work: stopping } : caller]);
+  const sightings = sightingsOf(job, [stopping ?? caller]);
   return { sightings, isByReader: stopping !== undefined || readers.has(caller) };
 }
 

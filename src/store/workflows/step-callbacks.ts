@@ -114,8 +114,10 @@ export class StepCallbacks {
   interrupt(isStop: boolean): void {
     const { work, abortReason } = this.#link.host;
     const reason = () => abortReason;
-    for (const [{ branch }, { attempt: step, signal }] of isStop ? this.#running : [])
-      signal.abort(reason, () => noteStopSeen({ work, call: { branch, step } }));
+    for (const [{ branch }, { attempt: step, signal }] of isStop ? this.#running : []) {
+      const stopping = { work, call: { branch, step } };
+      handlerContext.extend({ stopping }, () => signal.abort(reason, () => noteStopSeen(stopping)));
+    }
     for (const signal of this.#signals) signal.abort(reason);
   }
 

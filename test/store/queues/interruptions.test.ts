@@ -294,6 +294,23 @@ it.each([
   expect((await t.remote.get('job'))?.state).toBe(state);
 });
 
+it.each([
+  ['pushes', 'completed'],
+  ['only returns', 'waiting'],
+])("a listener on a step's signal that %s leaves the job %s", async (what, state) => {
+  const t = rig();
+  const listener = () => what === 'pushes' && t.queue.push(2);
+  void t.queue.work((_, run) =>
+    run.step(
+      's',
+      ({ signal }) => new Promise((resolve) => (signal.onabort = () => resolve(listener()))),
+    ),
+  );
+  await t.queue.push(1, { id: 'job' });
+  await stopSoon(t);
+  expect((await t.remote.get('job'))?.state).toBe(state);
+});
+
 it('a push that fails is no follow-up', async () => {
   const t = rig();
   void t.queue.work(async (_, { signal }) => {
@@ -307,6 +324,7 @@ it('a push that fails is no follow-up', async () => {
 
 it.each([
   ['ignore', 1],
+  ['replace-finished', 1],
   ['replace', 2],
 ] as const)("a push of its own id with '%s' leaves work to do", async (ifExists, value) => {
   for (const how of ['directly', 'in a batch', 'with its writes']) {
