@@ -37,7 +37,8 @@ export const errorCodes = {
   'value-too-large': { retryable: false, meaning: 'A value is larger than allowed.' },
   'read-only': {
     retryable: false,
-    meaning: 'Only commands may change the state, and they may change only the state and `writes`.',
+    meaning:
+      'A write would be lost, or is not allowed here. Only commands may change the state, and they may change only the state and `writes`.',
   },
   'plain-state-too-large': {
     retryable: false,
@@ -230,7 +231,8 @@ export const errorCodes = {
   },
   'answer-not-kept': {
     retryable: false,
-    meaning: 'The command was already applied, but its result was too large to be retained.',
+    meaning:
+      'The work is done, but its result was too large, was not JSON, or is no longer retained.',
   },
   'invalid-name': {
     retryable: false,

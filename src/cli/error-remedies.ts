@@ -102,9 +102,10 @@ export const errorRemedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'invalid-input': fixRequest,
   'unknown-command': 'Check the name, and that all members run a version that has it.',
   'unsupported-value':
-    'Give the store what its format takes: JSON, text or bytes. Only state machines also take Map, Set, bigint and Date.',
+    'Give the store what its format takes: JSON, text or bytes. State machines also take Map, Set, bigint and Date, and the results of steps the first three.',
   'value-too-large': 'Split the value, or store it elsewhere and replicate a reference to it.',
-  'read-only': 'Change the state in a command, and call the store outside of it.',
+  'read-only':
+    'Change the state in a command, and call the store outside of it. After changing a value, `set()` it. Await everything that writes.',
   'plain-state-too-large': 'Move growing data into a `map()`, `list()` or `set()`.',
   'changes-compacted': 'Read changes faster, or raise `changesKeptMax`.',
   'version-not-active': 'Upgrade the remaining members.',
@@ -170,7 +171,7 @@ export const errorRemedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   aborted: 'For a write, check `maybeApplied`.',
   'not-a-voter': 'Specify a voting member.',
   'session-expired': 'Read the state, then start a new session.',
-  'answer-not-kept': 'Read the state instead.',
+  'answer-not-kept': 'Do not repeat the work. Read the state that it wrote instead.',
   'invalid-name': fixRequest,
   'group-deleted': 'Open the group again to create a new, empty group with that name.',
   'stale-term': 'Stop the leader-only work.',
