@@ -222,6 +222,7 @@ export async function restoreSnapshot(
 const saveOptionNames = {
   url: 'text',
   user: userNames,
+  allowInsecure: 'boolean',
   authorityPath: 'text',
   certificatePath: 'text',
   keyPath: 'text',
@@ -231,8 +232,8 @@ const saveOptionNames = {
  * Saves an etcd snapshot of a running Quorate or etcd server. The file appears only once it is
  * complete, verified and durable, and replaces any existing file.
  *
- * @throws QuorateError `invalid-config`, `connection-refused`, `timeout`, `tls-failed`,
- *   `rpc-failed`, `rpc-unavailable`, `snapshot-damaged`, `file-not-found`, or a disk error
+ * @throws QuorateError `invalid-config`, `insecure-listener`, `connection-refused`, `timeout`,
+ *   `tls-failed`, `rpc-failed`, `rpc-unavailable`, `snapshot-damaged`, `file-not-found`, or a disk error
  */
 export async function saveSnapshot(
   file: string,
@@ -240,6 +241,8 @@ export async function saveSnapshot(
     /** `http://HOST:PORT`, or `https://`. */
     readonly url: string;
     readonly user?: { readonly name: string; readonly password: string };
+    /** Allows sending the password to another host without TLS. Default false. */
+    readonly allowInsecure?: boolean | undefined;
     /** The CA file for `https`. Default: the system's CAs. */
     readonly authorityPath?: string | undefined;
     /** The client certificate file. Default: none. */
@@ -252,11 +255,12 @@ export async function saveSnapshot(
   const files = new NodeTextFiles();
   const read = async (path: string | undefined): Promise<string | undefined> =>
     path === undefined ? undefined : settled((answer) => files.read(path, answer));
-  const { url, user, authorityPath, certificatePath, keyPath } = options;
+  const { url, user, allowInsecure, authorityPath, certificatePath, keyPath } = options;
   const paths = [authorityPath, certificatePath, keyPath];
   const [authority, certificate, key] = await Promise.all(paths.map(read));
   const source = {
     url,
+    allowInsecure,
     ...(user === undefined ? {} : { user }),
     credentials: {
       ...(authority === undefined ? {} : { authorities: [authority] }),

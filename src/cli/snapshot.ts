@@ -17,6 +17,7 @@ export const snapshotUsage = `quorate snapshot save FILE [flags]   save a snapsh
 
   --endpoints HOST:PORT              the member (127.0.0.1:2379)
   --user NAME:PASSWORD               credentials; --password may be given separately
+  --allow-insecure                   send that password to another host without TLS
   --cacert FILE --cert FILE --key FILE   TLS CA, client certificate and key
   --json                             print the result as JSON; -w json means the same
 
@@ -47,6 +48,7 @@ const saveKinds = {
   endpoints: 'text',
   user: 'text',
   password: 'text',
+  'allow-insecure': 'switch',
   cacert: 'text',
   cert: 'text',
   key: 'text',
@@ -111,6 +113,7 @@ async function save(args: readonly string[]): Promise<number> {
   const saved = await saveSnapshot(file, {
     url: endpoint.includes('://') ? endpoint : `${scheme}://${endpoint}`,
     ...(user === undefined ? {} : { user: userOf(user, password) }),
+    allowInsecure: flags['allow-insecure'],
     authorityPath: cacert,
     certificatePath: cert,
     keyPath: key,

@@ -2,8 +2,10 @@
  * Parses the URLs in etcd's settings: only scheme, host and port, or a socket path for client URLs.
  */
 
+import { QuorateError } from '../base/errors.ts';
 import { invalid } from '../base/invalid.ts';
 import { quotable } from '../base/quoting.ts';
+import { isLoopback } from '../engine/peers/address.ts';
 import type { Address } from '../ports/streams.ts';
 
 export { addressText, isLoopback } from '../engine/peers/address.ts';
@@ -24,6 +26,13 @@ const socketPathBytesMax = 103;
  */
 export function parseClientUrls(texts: readonly string[], what: string): Endpoint[] {
   return texts.map((text) => parseSocketUrl(text, what) ?? parseUrls([text], what)[0]!);
+}
+
+/** @throws QuorateError `insecure-listener` */
+export function refusePlain({ url, address, secure }: Endpoint): void {
+  if (secure || isLoopback(address.host)) return;
+  const text = `${url} is an unencrypted connection to another host: use https, or set allowInsecure: true (--allow-insecure) on a private network`;
+  throw new QuorateError('insecure-listener', text, { details: { url } });
 }
 
 /** Returns undefined for a host URL. */

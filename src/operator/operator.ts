@@ -2,7 +2,7 @@
 
 import { readOptions } from '../base/known-options.ts';
 import type { Client } from '../client/client.ts';
-import { parseClientUrls } from '../etcd/urls.ts';
+import { parseClientUrls, refusePlain } from '../etcd/urls.ts';
 import type { SpaceUsage } from '../kv/space/usage.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
@@ -12,7 +12,6 @@ import { EtcdBackend } from '../store/backends/etcd/etcd-backend.ts';
 import type { EtcdPorts } from '../store/backends/etcd/etcd-connections.ts';
 import { RemoteBackend } from '../store/backends/remote-backend.ts';
 import type { StoreOptions } from '../store/backends/store-options.ts';
-import { refusePlain } from '../store/connect.ts';
 import { spaceUsage } from '../store/runtime/space-usage.ts';
 import { Store } from '../store/store.ts';
 import { EtcdOperation } from './etcd-operation.ts';

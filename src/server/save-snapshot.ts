@@ -10,7 +10,7 @@ import { joinBytes } from '../base/join-bytes.ts';
 import { methodOf } from '../etcd/methods.ts';
 import * as pb from '../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { downloadSnapshot } from '../etcd/snapshot-download.ts';
-import { type Endpoint, parseClientUrls } from '../etcd/urls.ts';
+import { type Endpoint, parseClientUrls, refusePlain } from '../etcd/urls.ts';
 import { GrpcClient } from '../grpc/client.ts';
 import { rpcError, statusCodes } from '../grpc/status.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -25,6 +25,7 @@ export interface SnapshotSource {
   /** `http://HOST:PORT`, or `https://`. */
   readonly url: string;
   readonly user?: { readonly name: string; readonly password: string };
+  readonly allowInsecure?: boolean | undefined;
   /** For `https`: the CA that signed the server's certificate, and the client certificate. */
   readonly credentials?: Credentials;
 }
@@ -49,20 +50,22 @@ const authenticateMsMax = 10_000;
 
 /**
  * Streams a snapshot into `write`, awaiting each call.
- * @throws QuorateError `invalid-config` for an invalid URL, `connection-refused` and other
+ * @throws QuorateError `invalid-config` for an invalid URL, `insecure-listener`, `connection-refused` and other
  * connection errors, `rpc-failed`, `rpc-unavailable`, `snapshot-damaged` on a checksum mismatch, or
  * whatever `write` throws
  */
 export async function streamSnapshotFrom(
   ports: SavingPorts,
-  { url, user, credentials = {} }: SnapshotSource,
+  { url, user, allowInsecure, credentials = {} }: SnapshotSource,
   write: (bytes: Uint8Array) => Promise<void>,
 ): Promise<SavedSnapshot> {
-  const [{ address, secure }] = parseClientUrls([url], 'endpoint') as [Endpoint];
+  const [endpoint] = parseClientUrls([url], 'endpoint') as [Endpoint];
+  const { address, secure } = endpoint;
   if (!secure && Object.keys(credentials).length > 0) {
     const text = `certificates were given, but ${url} does not use TLS: use https or unixs`;
     throw new QuorateError('invalid-config', text);
   }
+  if (user !== undefined && allowInsecure !== true) refusePlain(endpoint);
   const tls = secure ? { tls: { credentials, protocols: ['h2'] } } : {};
   const connection = await settled<HttpConnection>((answer) =>
     ports.http.connect({ address, ...tls, timeoutMs: connectMsMax }, () => {}, answer),

@@ -4,7 +4,7 @@ import { QuorateError } from '../base/errors.ts';
 import { type NamesOf, readOptions } from '../base/known-options.ts';
 import { has } from '../base/prototypes.ts';
 import type { Client } from '../client/client.ts';
-import { type Endpoint, isLoopback, parseClientUrls } from '../etcd/urls.ts';
+import { parseClientUrls, refusePlain } from '../etcd/urls.ts';
 import { credentialNames, userNames } from '../ports/access-fields.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -121,11 +121,4 @@ function urlsOf(endpoints: string | readonly string[] = []): string[] {
   return texts
     .filter((text) => text !== '')
     .map((text) => (text.includes('://') ? text : `http://${text}`));
-}
-
-/** @throws QuorateError `insecure-listener` */
-export function refusePlain({ url, address, secure }: Endpoint): void {
-  if (secure || isLoopback(address.host)) return;
-  const text = `${url} is an unencrypted connection to another host: use https, or set allowInsecure: true (--allow-insecure) on a private network`;
-  throw new QuorateError('insecure-listener', text, { details: { url } });
 }

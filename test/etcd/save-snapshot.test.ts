@@ -6,7 +6,9 @@ import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { snapshotCommand } from '../../src/cli/snapshot.ts';
 import { downloadSnapshot } from '../../src/etcd/snapshot-download.ts';
+import { NodeHttp } from '../../src/platform/http/node-http.ts';
 import {
   putRequest,
   readServerSettings,
@@ -63,6 +65,23 @@ test('requires an authorized user when authentication is enabled', async () => {
   expect(readdirSync(directory)).not.toContain('guarded.db');
   await saveSnapshot(file, { url, user: { name: 'root', password: 'secret' } });
   expect(readSnapshotStatus(file).totalKeys).toBeGreaterThan(6);
+});
+
+test.each([
+  ['--endpoints store.invalid:2379 --user root:secret', 'unencrypted connection'],
+  ['--endpoints store.invalid:2379 --user root:secret --allow-insecure', 'would dial'],
+  ['--endpoints https://store.invalid:2379 --user root:secret', 'would dial'],
+  ['--endpoints unix:///store.sock --user root:secret', 'would dial'],
+  ['--endpoints store.invalid:2379', 'would dial'],
+])('a password needs TLS, loopback or consent: %s', async (flags, outcome) => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, 'once').mockReturnThis();
+  vi.spyOn(NodeHttp.prototype, 'connect').mockImplementation(() => {
+    throw new Error('would dial');
+  });
+  const saving = snapshotCommand(['save', join(directory, 'remote.db'), ...flags.split(' ')]);
+  await expect(saving).rejects.toThrow(outcome);
+  expect(readdirSync(directory).join()).not.toContain('remote.db');
 });
 
 test('fails with an error code and leaves no file if the server is unreachable', async () => {
