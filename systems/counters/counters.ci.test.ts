@@ -100,6 +100,12 @@ describe('a three-member counters cluster', () => {
     expect((await post(0, 'elsewhere', '{}')).status).toBe(404);
   });
 
+  test('rejects an idempotency key that is reused with another body', async () => {
+    expect((await post(0, 'inc', '{"key":4,"value":1}', 'reused')).status).toBe(200);
+    expect((await post(1, 'inc', '{"key":4,"value":2}', 'reused')).status).toBe(400);
+    expect((await post(2, 'get', '{"key":4}')).text).toBe('{"value":1}');
+  });
+
   test('1,000 concurrent increments across all members add up to exactly 1,000', async () => {
     const all = Array.from({ length: 1000 }, (_, i) => post(i % 3, 'inc', '{"key":2,"value":1}'));
     const answers = await Promise.all(all);

@@ -149,6 +149,7 @@ function statusOf(error: Error): number {
   if (error instanceof HttpError) return error.status;
   if (error instanceof Refusal) return 400;
   if (!(error instanceof QuorateError)) return 500;
+  if (error.code === 'invalid-input') return 400;
   if (error.code === 'unknown-member') return 404;
   if (error.code === 'unsafe-change' || error.code === 'session-expired') return 409;
   return error.retryable || error.code === 'closing' ? 503 : 500;
