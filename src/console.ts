@@ -58,7 +58,8 @@ export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest
 
 /**
  * Creates a request listener that serves the web console for an embedded member, its cluster and
- * its store. A connected or in-memory store shows its keys, queues and scheduled jobs.
+ * its store. A connected or in-memory store shows its keys, queues and scheduled jobs, and a connected
+ * one also its locks.
  *
  * @throws QuorateError `invalid-config` without a store or a member
  *

@@ -340,7 +340,7 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
  * The process stores no data and does not vote, so it can start and stop freely under any name.
  *
  * @throws QuorateError `invalid-config`, or `insecure-listener` for an etcd endpoint on another
- *   machine without TLS or a user
+ *   machine without TLS or `allowInsecure`
  *
  * @example
  * ```ts

@@ -159,7 +159,7 @@ export const errorRemedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'recording-damaged': 'Use the unmodified file, or record again.',
   'backup-damaged': 'Use another backup.',
   'wrong-machine':
-    'With `store.machine()`, give the field of the new kind another name. Open a group with the machine that it was created with: to rename or remove a command or a state field, give that a new version.',
+    'With `store.machine()`, give the field of the new kind another name, and list dropped fields in `retired`. Open a group with the machine that it was created with: to rename or remove a command or a state field, give that a new version.',
   'group-exists': 'Restore under another name, or delete the group first.',
   'restore-unfinished': 'Delete the group, and restore it again.',
   'unknown-transfer': 'No action is needed: the transfer restarts automatically.',

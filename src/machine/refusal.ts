@@ -10,8 +10,8 @@ export interface RefusalFacts {
 }
 
 /**
- * The error with which a command is rejected. A command that throws is rolled back, and its local
- * or remote caller receives a `Refusal`. A bug, such as a `TypeError`, never becomes one.
+ * The error with which a command is rejected. A command that throws one is rolled back, and its
+ * local or remote caller receives it. A bug, such as a `TypeError`, never becomes one.
  *
  * @example
  * ```ts

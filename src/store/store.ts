@@ -264,7 +264,7 @@ export class Store extends Keyspace<string> {
    * @param options `timeoutMs` limits the whole call. Default: only each wait for the cluster is limited,
    *   by the store's timeout.
    * @throws QuorateError `invalid-config`, `invalid-name`, `wrong-machine` if a field is stored as another
-   *   kind, `native-store-required` on plain etcd, `timeout`, `aborted`, `closing`
+   *   kind or seems renamed, `native-store-required` on plain etcd, `timeout`, `aborted`, `closing`
    *
    * @example
    * ```ts

@@ -46,6 +46,7 @@ export interface ProposeOptions extends RequestOptions {
   readonly session?: SessionMark;
   /**
    * Deduplicates a single command, like a one-command `session` named by this key. Default: none.
+   * In a typed machine, each command has its own keys, and another input throws `invalid-input`.
    */
   readonly idempotencyKey?: string;
   /**

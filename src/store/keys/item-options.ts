@@ -6,25 +6,25 @@ export interface ItemOptions {
   readonly delayMs?: number;
   /** When the item may start, by this process's clock. With `delayMs`, the later one counts. Default: now. */
   readonly runAt?: Date | number;
-  /** Identifies the item for as long as the queue retains it. Default: a generated id. */
+  /** Identifies the item, and stays taken for a day by default after it completes. Default: a generated id. */
   readonly id?: string;
   /**
    * What happens if the id is in use. `replace` replaces a waiting or finished item, and queues one
    * successor behind a running one. `replace-finished` replaces only a finished one.
-   * `throw` rejects with `item-exists`. Default `ignore`.
+   * `throw` rejects with `item-exists`. Default `ignore`, but `throw` for a handler's own id.
    */
   readonly ifExists?: 'ignore' | 'replace' | 'replace-finished' | 'throw';
   /** The kind of job, up to 256 characters, for the handler, logs and the console. Default: none. */
   readonly name?: string;
-  /** This item's first backoff. Default: the worker's `retryMs`. */
+  /** This item's first backoff. Default: the worker's if it sets one, or else this queue's. */
   readonly retryMs?: number;
-  /** Whether this item's backoff doubles. Default: the worker's `backoff`. */
+  /** Whether this item's backoff doubles. Default: the worker's if it sets one, or else this queue's. */
   readonly backoff?: 'fixed' | 'exponential';
   /** With false, the item is deleted when it completes or is cancelled. Default: the queue's retention. */
   readonly keepCompleted?: boolean;
   /** With false, the item is deleted when it fails. Default: the queue's retention. */
   readonly keepFailed?: boolean;
-  /** How often this item is started before it is dead-lettered. Default: the worker's `attempts`. */
+  /** How often this item is started before it is dead-lettered. Default: the worker's if it sets one, or else this queue's. */
   readonly attempts?: number;
   /** An integer; lower numbers start first. Default 0. */
   readonly priority?: number;

@@ -51,9 +51,9 @@ export interface StoreCommandOptions extends WriteOptions {
    */
   readonly idempotencyKey?: string | undefined;
   /**
-   * How long the first call's key lasts, rounded up to whole seconds. Default: ten minutes. If the command
-   * succeeds and the key contains the `id` of the running job or step, they count from the success of
-   * that job or the step's run, and the key lasts 30 days without one.
+   * How long the first call's key lasts, rounded up to whole seconds. Default: ten minutes. For a successful
+   * command of a job, step, scheduled run or `once()`, they count from the success of that work or
+   * the step's run, and the key lasts 30 days without one.
    */
   readonly idempotencyTtlMs?: number | undefined;
 }

@@ -69,7 +69,7 @@ export interface ItemInfo<Value> extends ErrorDetails {
   /** Undefined if the payload does not match the queue's format, or was dropped in a full store. */
   readonly value: Value | undefined;
   readonly attempts: number;
-  /** The `attempts`, `retryMs` and `backoff` that it was pushed with. Without them, the worker's apply. */
+  /** The `attempts`, `retryMs` and `backoff` of its push. Once it has started, also those from its producer's queue. */
   readonly attemptsMax?: number;
   readonly retryMs?: number;
   readonly backoff?: 'fixed' | 'exponential';

@@ -182,7 +182,8 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
 
   /**
    * Runs `work` for each item until `signal` fires or the store closes. Returning completes the item, and
-   * throwing fails the attempt. The worker survives outages.
+   * throwing fails the attempt. A handler that returns after seeing a stop in its `signal` runs again, unless
+   * it has pushed a follow-up. The worker survives outages.
    *
    * @throws QuorateError `invalid-config`, or `native-store-required` for options that the backend lacks
    */

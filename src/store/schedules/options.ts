@@ -26,7 +26,7 @@ export interface ScheduleOptions {
   readonly timeoutMs?: number;
   /**
    * What the ids derive from when a run pushes items without one: each item's `payload`, or its `position`
-   * among the pushes. Default `position`, with a warning if a run pushes several.
+   * among the pushes. Default `position`.
    */
   readonly pushIds?: 'payload' | 'position';
   /** Stops scheduling the job on this instance. Default: none. */
