@@ -1,6 +1,6 @@
 /** Removes each guard of the safety arguments in turn, and checks that its test fails. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
@@ -35,9 +35,10 @@ test.each(guards.map((guard) => [guard.says, guard] as const))(
     onTestFinished(() => rmSync(folder, { recursive: true }));
     await writeWithout(guard, folder);
     const vitest = join(root, 'node_modules/vitest/vitest.mjs');
-    const args = [vitest, 'run', '--reporter', 'json', '-t', guard.test[1]];
-    const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' });
+    const report = join(folder, 'report.json');
+    const args = [vitest, 'run', '--reporter=json', `--outputFile=${report}`, '-t', guard.test[1]];
+    spawnSync(process.execPath, args, { cwd: folder, stdio: 'ignore' });
     // A file that no longer loads has no failed test, so it doesn't count.
-    expect(JSON.parse(stdout).numFailedTests).toBeGreaterThan(0);
+    expect(JSON.parse(readFileSync(report, 'utf8')).numFailedTests).toBeGreaterThan(0);
   },
 );
