@@ -41,12 +41,14 @@ test.each([2, 3])(
   { timeout: 6 * patienceMs },
   async (count) => {
     const { platform, url } = await startDemo();
-    const charges = async () => {
+    // The demo also places sample orders.
+    const charged = async () => {
       const response = await fetch(`${url}/demo/status`);
-      return ((await response.json()) as { charges: unknown[] }).charges;
+      const { charges } = (await response.json()) as { charges: { order: string }[] };
+      return charges.map(({ order }) => order);
     };
     expect((await post(`${url}/orders`, { id: 'first', product: 'coffee' })).status).toBe(202);
-    await until('the charge', async () => (await charges()).length > 0);
+    await until('the charge', async () => (await charged()).includes('first'));
 
     for (const instance of platform.instances.slice(0, count)) instance.kill();
     const isIdle = () => platform.obstacle('deploy') === undefined;
@@ -60,6 +62,8 @@ test.each([2, 3])(
       });
       return ((await response.json()) as { state?: string } | null)?.state === 'completed';
     });
-    expect(await charges()).toEqual([{ order: 'first', receipt: 'receipt-1' }]);
+    const orders = await charged();
+    expect(orders).toContain('first');
+    expect(orders).toEqual([...new Set(orders)]);
   },
 );
