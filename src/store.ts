@@ -46,7 +46,6 @@ import {
   connectStoreOn,
   readConnectOptions,
 } from './store/connect.ts';
-import { idHash } from './store/keys/derived-ids.ts';
 import type { Held } from './store/locks/lock.ts';
 import { processHeap } from './store/machines/memory-warning.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
@@ -56,6 +55,7 @@ import { signalFollowers } from './store/runtime/lazy-signal.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import type { Store } from './store/store.ts';
 import { storeOn } from './store/store-on.ts';
+import { idHash } from './store/writes/derived-ids.ts';
 
 export {
   type EventRequest,
@@ -120,15 +120,6 @@ export type {
   SendOptions,
 } from './store/items/options.ts';
 export type { CompareAndSet } from './store/keys/compare-and-set.ts';
-export {
-  bytes,
-  type Format,
-  type FormatLike,
-  type Json,
-  json,
-  text,
-} from './store/keys/formats.ts';
-export type { ItemOptions } from './store/keys/item-options.ts';
 export type {
   Change,
   EntriesOptions,
@@ -136,11 +127,8 @@ export type {
   Keyspace,
   WatchOptions,
 } from './store/keys/keyspace.ts';
-export type { PutOptions } from './store/keys/put-options.ts';
-export type { KeyRange } from './store/keys/ranges.ts';
 export type { Setting, SettingOptions } from './store/keys/setting.ts';
 export type { Transaction } from './store/keys/transaction.ts';
-export type { EventOptions, LifetimeOptions, Writes } from './store/keys/write-buffer.ts';
 export type { Cache, CacheOptions, GetOrSetOptions, Invalidation } from './store/local/cache.ts';
 export type { Limiter, LimiterOptions, LimiterTuning, TakeOptions } from './store/local/limiter.ts';
 export type { LockHandle, LockHandleOptions } from './store/locks/handle.ts';
@@ -209,9 +197,21 @@ export type {
   Topic,
   TopicOptions,
 } from './store/topics/topic.ts';
+export {
+  bytes,
+  type Format,
+  type FormatLike,
+  type Json,
+  json,
+  text,
+} from './store/values/formats.ts';
 export type { MapOptions } from './store/workflows/map.ts';
 export type { RaceLoser, RaceLosses } from './store/workflows/race-losses.ts';
 export type { StepOptions } from './store/workflows/step-policy.ts';
+export type { ItemOptions } from './store/writes/item-options.ts';
+export type { PutOptions } from './store/writes/put-options.ts';
+export type { KeyRange } from './store/writes/ranges.ts';
+export type { EventOptions, LifetimeOptions, Writes } from './store/writes/write-buffer.ts';
 
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.

@@ -4,10 +4,10 @@
  */
 import { checkNumber, durationMsMax } from '../base/check-number.ts';
 import { putKey, write } from '../primitives/keys.ts';
-import { encodeForCall, uncheckedJson } from '../store/keys/formats.ts';
 import type { Keyspace } from '../store/keys/keyspace.ts';
 import type { CallOptions } from '../store/runtime/options.ts';
 import type { Store } from '../store/store.ts';
+import { encodeForCall, uncheckedJson } from '../store/values/formats.ts';
 
 /** The stored form of a value, which must stay compatible. */
 export interface Kept<Value> {

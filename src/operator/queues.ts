@@ -4,12 +4,12 @@ import { QuorateError } from '../base/errors.ts';
 import { sendEvent } from '../primitives/workflow/steps.ts';
 import { strictText, wireName } from '../store/backends/key-layout.ts';
 import type { RetryOptions } from '../store/items/options.ts';
-import { bytes } from '../store/keys/formats.ts';
 import type { StoredChunk } from '../store/output/output-reader.ts';
 import { describeEvent } from '../store/queues/describe-event.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { Schedules } from '../store/stored-schedules/schedules.ts';
+import { bytes } from '../store/values/formats.ts';
 import type { ItemAction } from './item-actions.ts';
 
 type RawQueue = Queue<Uint8Array>;

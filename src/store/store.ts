@@ -25,8 +25,6 @@ import {
   reset,
 } from './counters/limit.ts';
 import type { QueueOptions } from './items/options.ts';
-import { type FormatLike, type Json, json, text } from './keys/formats.ts';
-import type { Jsonified } from './keys/jsonified.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
 import { Cache, type CacheOptions } from './local/cache.ts';
@@ -68,6 +66,8 @@ import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
 import { SharedCache, type SharedCacheOptions } from './shared-cache/shared-cache.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
+import { type FormatLike, type Json, json, text } from './values/formats.ts';
+import type { Jsonified } from './values/jsonified.ts';
 
 const timeoutMsDefault = 10_000;
 const sessionTtlMsDefault = 10_000;

@@ -55,6 +55,6 @@ it('documents every public option with its default', () => {
       if (/Options$|^Retention$|^MemberSettings$/.test(name)) visit(path, name);
     }
   }
-  expect([...options.keys()]).toContain('src/store/keys/ranges.ts KeyRange.prefix');
+  expect([...options.keys()]).toContain('src/store/writes/ranges.ts KeyRange.prefix');
   expect([...options.keys()].filter((option) => !options.get(option))).toEqual([]);
 });

@@ -109,6 +109,8 @@ export function layerOf(path: string): string | undefined {
 export const storeLayers: readonly string[] = [
   'backends',
   'runtime',
+  'values',
+  'writes',
   'keys',
   'counters',
   'locks',

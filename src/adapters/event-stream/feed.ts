@@ -1,8 +1,8 @@
 /** Turns an output or a live query into the status and the text of an event stream. */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { wrongValue } from '../../base/known-options.ts';
-import { checkedJsonText } from '../../store/keys/formats.ts';
 import { type Streamable, streamable } from '../../store/runtime/streamable.ts';
+import { checkedJsonText } from '../../store/values/formats.ts';
 
 /** Bun closes a connection after ten idle seconds, and most proxies after thirty or sixty. */
 const heartbeatMs = 5_000;

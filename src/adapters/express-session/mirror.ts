@@ -10,11 +10,11 @@ import type { KeyValue } from '../../mvcc/request.ts';
 import { nextSlice } from '../../ports/sleep.ts';
 import { keyBytes, keyText } from '../../store/backends/key-layout.ts';
 import { Pager } from '../../store/keys/pager.ts';
-import { Ranges } from '../../store/keys/ranges.ts';
 import { Feed } from '../../store/local/feed.ts';
 import { localStateOf } from '../../store/local/local-state.ts';
 import { ownText } from '../../store/local/own-text.ts';
 import type { Core } from '../../store/runtime/core.ts';
+import { Ranges } from '../../store/writes/ranges.ts';
 import { savesAfter } from './busy-sessions.ts';
 import type { Found } from './session-map.ts';
 

@@ -6,7 +6,7 @@
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
 
-import { jsonText } from '../../store/keys/formats.ts';
+import { jsonText } from '../../store/values/formats.ts';
 import type { BusySessions } from './busy-sessions.ts';
 import { FieldUse, untracked } from './field-use.ts';
 import { changedFields, merge } from './merge.ts';

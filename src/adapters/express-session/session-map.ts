@@ -10,13 +10,13 @@ import { toBytes } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
 import { hasCode } from '../../store/backends/calls/failures.ts';
 import { keyText } from '../../store/backends/key-layout.ts';
-import { jsonText, text } from '../../store/keys/formats.ts';
 import type { Keyspace } from '../../store/keys/keyspace.ts';
-import { putOf } from '../../store/keys/put-options.ts';
 import { writePastQuota } from '../../store/local/past-quota.ts';
 import type { Core } from '../../store/runtime/core.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
+import { jsonText, text } from '../../store/values/formats.ts';
+import { putOf } from '../../store/writes/put-options.ts';
 import { type Kept, TtlMap } from '../ttl-map.ts';
 import { mayBeLogout } from './logouts.ts';
 

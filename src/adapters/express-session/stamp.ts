@@ -1,6 +1,6 @@
 /** A stamp names the contents of a session as its browser last saw them, without revealing them. */
 import type { Crypto } from '../../ports/crypto.ts';
-import { jsonText } from '../../store/keys/formats.ts';
+import { jsonText } from '../../store/values/formats.ts';
 
 export type Stamper = (id: string, contents: string) => string;
 

@@ -1,9 +1,9 @@
 /** The sessions in the store, read and written exactly. */
 
 import { durationMsMax } from '../../base/check-number.ts';
-import { jsonText } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
+import { jsonText } from '../../store/values/formats.ts';
 import { takeLoaded } from './load-links.ts';
 import { MissedSaves, overwriting } from './overwriting.ts';
 import { replaceSession } from './replace.ts';

@@ -5,10 +5,10 @@
  * some entries differently, so a write also deletes the other names.
  */
 import { wrongValue } from '../../base/known-options.ts';
-import { uncheckedJson } from '../../store/keys/formats.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import { plainKey, twinMark } from '../../store/shared-cache/layout.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
+import { uncheckedJson } from '../../store/values/formats.ts';
 import { beginningOf, placeOf, unprefixedMark } from './names.ts';
 
 /** Wrapped, because Keyv without serialization may store undefined. Release 0.8 stored no namespace. */

@@ -2,11 +2,11 @@
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { wrongValue } from '../../base/known-options.ts';
-import type { FormatLike } from '../../store/keys/formats.ts';
-import { sameValue } from '../../store/keys/same-value.ts';
 import type { Queue } from '../../store/queues/queue.ts';
 import type { WorkflowOptions } from '../../store/queues/workflow.ts';
 import type { Store } from '../../store/store.ts';
+import type { FormatLike } from '../../store/values/formats.ts';
+import { sameValue } from '../../store/values/same-value.ts';
 import type { Modules } from './nest.ts';
 
 /** A queue or workflow, with the options of `store.queue()` or `store.workflow()`. */

@@ -5,10 +5,10 @@
  */
 import { randomId } from '../../ports/random.ts';
 import { hasCode } from '../../store/backends/calls/failures.ts';
-import { json } from '../../store/keys/formats.ts';
 import type { Core } from '../../store/runtime/core.ts';
 import type { SharedCache } from '../../store/shared-cache/shared-cache.ts';
 import type { Store } from '../../store/store.ts';
+import { json } from '../../store/values/formats.ts';
 
 const tags = ['caught-up'];
 /** Frees the entries of processes that have ended. */

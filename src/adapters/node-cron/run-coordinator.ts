@@ -1,8 +1,8 @@
 /** Runs each scheduled execution of a job on only one instance. */
 
 import { readOptions } from '../../base/known-options.ts';
-import { text } from '../../store/keys/formats.ts';
 import type { Store } from '../../store/store.ts';
+import { text } from '../../store/values/formats.ts';
 import { callOptionsOf } from '../options.ts';
 
 /** Options of {@link runCoordinator}. */

@@ -3,10 +3,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import { bytes } from '../../store/keys/formats.ts';
 import type { Keyspace } from '../../store/keys/keyspace.ts';
-import type { PutOptions } from '../../store/keys/put-options.ts';
 import type { Store } from '../../store/store.ts';
+import { bytes } from '../../store/values/formats.ts';
+import type { PutOptions } from '../../store/writes/put-options.ts';
 import { callOptionsOf } from '../options.ts';
 
 /** Options of {@link storageDriver}. */

@@ -2,9 +2,9 @@
 import { whenFired } from '../../base/cancel-signal.ts';
 import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { wireName } from '../backends/key-layout.ts';
-import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
+import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../values/formats.ts';
 import { type Link, linkOf } from './link.ts';
 import { Subscriber } from './subscriber.ts';
 

@@ -1,9 +1,10 @@
 /** The public types of a queue handler's second argument. */
-import type { Json, Jsonified, StepResult } from '../keys/jsonified.ts';
-import type { Writes } from '../keys/write-buffer.ts';
-import type { Run } from '../locks/once.ts';
 
-export type { Jsonified, StepResult } from '../keys/jsonified.ts';
+import type { Run } from '../locks/once.ts';
+import type { Json, Jsonified, StepResult } from '../values/jsonified.ts';
+import type { Writes } from '../writes/write-buffer.ts';
+
+export type { Jsonified, StepResult } from '../values/jsonified.ts';
 
 /** Where a handler or a step streams its output. */
 export interface Output<Given = unknown> {

@@ -21,11 +21,11 @@ import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import { wireName } from '../backends/key-layout.ts';
-import type { PushIds } from '../keys/derived-ids.ts';
-import { type Format, type FormatLike, formatOf, json } from '../keys/formats.ts';
-import type { ItemOptions } from '../keys/item-options.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
+import { type Format, type FormatLike, formatOf, json } from '../values/formats.ts';
+import type { PushIds } from '../writes/derived-ids.ts';
+import type { ItemOptions } from '../writes/item-options.ts';
 
 /**
  * Options of a queue. Retry options apply to the workers of this object, and to its pushes. The limits and retentions are

@@ -4,11 +4,11 @@ import { checkNumber, durationMsMax, wireDuration } from '../../base/check-numbe
 import { QuorateError } from '../../base/errors.ts';
 import { getter } from '../../base/prototypes.ts';
 import type { RetryDefaults, Traits } from '../../primitives/queue/item-traits.ts';
-import type { ItemOptions } from '../keys/item-options.ts';
-import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { activeTrace } from '../runtime/tracing.ts';
+import type { ItemOptions } from '../writes/item-options.ts';
+import type { PreparedPush } from '../writes/write-buffer.ts';
 import { itemIdsOf } from './item-ids.ts';
 import {
   ifGiven,

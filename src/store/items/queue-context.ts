@@ -1,8 +1,8 @@
 /** What the parts of one queue object share. */
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
+import type { Format } from '../values/formats.ts';
 import { optionOf, type QueueConfig } from './options.ts';
 
 /** What a workflow has beyond the settings of a queue. */

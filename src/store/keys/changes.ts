@@ -10,6 +10,7 @@ import type { BackendWatch } from '../backends/backend.ts';
 import { Deadline, type Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection, isTransient } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import type { ByteRange } from '../writes/ranges.ts';
 import { SeenHistory } from './seen-history.ts';
 
 /**
@@ -19,12 +20,6 @@ import { SeenHistory } from './seen-history.ts';
 const bufferedMax = 1_000;
 /** The abort reason that ends a watch so that its replacement first checks for a restore. */
 const verifyFirst = Symbol('verify first');
-
-/** A range of keys, as in requests. */
-export interface ByteRange {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
 
 interface ChangesOptions extends Pick<Limits, 'signal'> {
   readonly after?: number | undefined;

@@ -6,11 +6,11 @@ import { write } from '../../primitives/keys.ts';
 import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, fenceOf } from '../runtime/options.ts';
-import { encodeCounted } from './formats.ts';
-import { sameKindCopy } from './own-bytes.ts';
-import type { Parted } from './part.ts';
-import { lifetimeNames, type PutOptions, putOf, putOptionNames } from './put-options.ts';
-import { sameValue } from './same-value.ts';
+import { encodeCounted } from '../values/formats.ts';
+import { sameKindCopy } from '../values/own-bytes.ts';
+import { sameValue } from '../values/same-value.ts';
+import type { Parted } from '../writes/part.ts';
+import { lifetimeNames, type PutOptions, putOf, putOptionNames } from '../writes/put-options.ts';
 
 /**
  * The new value of a key and its expected current state. `undefined` means that the key is absent.

@@ -23,8 +23,6 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { changesOf, checkRevision } from './changes.ts';
-import { type CompareAndSet, compareAndSet } from './compare-and-set.ts';
 import {
   decoded,
   decodeKeyValue,
@@ -33,11 +31,13 @@ import {
   type FormatLike,
   formatOf,
   whenEncoded,
-} from './formats.ts';
+} from '../values/formats.ts';
+import type { Part } from '../writes/part.ts';
+import { type PutOptions, putOf, putOptionNames } from '../writes/put-options.ts';
+import { type KeyRange, keyRangeNames, needsRange, type Place, Ranges } from '../writes/ranges.ts';
+import { changesOf, checkRevision } from './changes.ts';
+import { type CompareAndSet, compareAndSet } from './compare-and-set.ts';
 import { Pager } from './pager.ts';
-import type { Part } from './part.ts';
-import { type PutOptions, putOf, putOptionNames } from './put-options.ts';
-import { type KeyRange, keyRangeNames, needsRange, type Place, Ranges } from './ranges.ts';
 import { warnIfWatchingRecords } from './record-watch.ts';
 import { type Transaction, transact } from './transaction.ts';
 

@@ -6,7 +6,7 @@ import { recordPrefixes } from '../../primitives/record-keys.ts';
 import { ownPrefix } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { perStore } from '../runtime/per-store.ts';
-import type { ByteRange } from './changes.ts';
+import type { ByteRange } from '../writes/ranges.ts';
 
 const warnedOf = perStore(() => new Set<string>());
 

@@ -20,7 +20,6 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { changesOf } from './changes.ts';
 import {
   decoded,
   encodeValue,
@@ -28,7 +27,8 @@ import {
   type FormatLike,
   formatOf,
   whenEncoded,
-} from './formats.ts';
+} from '../values/formats.ts';
+import { changesOf } from './changes.ts';
 
 /** Options of `setting()`. */
 export interface SettingOptions<Value> extends CallOptions {

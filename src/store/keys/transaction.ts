@@ -14,12 +14,12 @@ import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import { answerPush } from '../runtime/interruptions.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
-import { decoded } from './formats.ts';
-import type { Part, Parted } from './part.ts';
-import { needsRange } from './ranges.ts';
+import { decoded } from '../values/formats.ts';
+import type { Part, Parted } from '../writes/part.ts';
+import { needsRange } from '../writes/ranges.ts';
+import { WriteBuffer, type Writes } from '../writes/write-buffer.ts';
 import type { Turn } from './retry-turns.ts';
 import { retryTurnsOf } from './retry-turns.ts';
-import { WriteBuffer, type Writes } from './write-buffer.ts';
 
 /** Reads and writes inside `transaction()`. */
 export interface Transaction<Value, Given = Value> extends Writes<Given> {

@@ -4,9 +4,9 @@ import { checkInteger, checkNumber, durationMsMax } from '../../base/check-numbe
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readOptions, wrongValue } from '../../base/known-options.ts';
 import { aborted, storeClosed } from '../backends/calls/deadline.ts';
-import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
+import { decoded, encodeValue, type Format, type FormatLike, formatOf } from '../values/formats.ts';
 import { CachedValues } from './cached-values.ts';
 import { localStateOf } from './local-state.ts';
 import { bytesMaxDefault, checkGiven, checkStaleMs } from './options.ts';

@@ -12,8 +12,8 @@ import type { Clock } from '../../ports/clock.ts';
 import type { BackendWatch } from '../backends/backend.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
-import type { ByteRange } from '../keys/changes.ts';
 import { SeenHistory } from '../keys/seen-history.ts';
+import type { ByteRange } from '../writes/ranges.ts';
 
 export interface Instant {
   readonly monotonicMs: number;

@@ -6,9 +6,9 @@ import { putKey } from '../../primitives/keys.ts';
 import * as is from '../../primitives/shape.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { keyBytes, keyText, namedKey } from '../backends/key-layout.ts';
-import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import { jsonBytes } from '../values/formats.ts';
 import { Feed, instantOf, msSince } from './feed.ts';
 import { writePastQuota } from './past-quota.ts';
 

@@ -2,9 +2,9 @@
 import { fromText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
 import { hasCode, isRejection, mayBeApplied, withOutcome } from '../backends/calls/failures.ts';
-import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { fenceOf } from '../runtime/options.ts';
+import type { EncodedWrites } from '../writes/write-buffer.ts';
 import type { HeldLock } from './lock.ts';
 
 export interface Completion {

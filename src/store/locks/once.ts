@@ -12,8 +12,6 @@ import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
 import { hasCode, withOutcome } from '../backends/calls/failures.ts';
 import { namedKey, strictText } from '../backends/key-layout.ts';
-import { checkedJsonBytes } from '../keys/formats.ts';
-import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
@@ -21,6 +19,8 @@ import { inLockScope } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
 import { Work } from '../runtime/work.ts';
+import { checkedJsonBytes } from '../values/formats.ts';
+import { WriteBuffer, type Writes } from '../writes/write-buffer.ts';
 import { commitCompletion } from './completion.ts';
 import {
   acquire,

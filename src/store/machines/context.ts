@@ -2,8 +2,8 @@
 import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { type MachineRandom, randomUlid } from '../../machine/context.ts';
-import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
+import { WriteBuffer, type Writes } from '../writes/write-buffer.ts';
 
 /** The third argument of a command of `store.machine()`. It can be destructured. */
 export interface StoreCommandContext {

@@ -23,7 +23,7 @@ import { encodeValue } from '../../machine/value-writer.ts';
 import type { Random } from '../../ports/random.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { ownPrefix, wireName } from '../backends/key-layout.ts';
-import type { ByteRange } from '../keys/changes.ts';
+import type { ByteRange } from '../writes/ranges.ts';
 
 export const machinesPrefix = `${ownPrefix}machine/`;
 

@@ -13,10 +13,10 @@ import {
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { hasCode, isTransient, mayBeApplied } from '../backends/calls/failures.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import * as formats from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { perStore } from '../runtime/per-store.ts';
+import * as formats from '../values/formats.ts';
 
 /** A log entry costs as much CPU time as dozens of chunks, so busy writers send one only this often. */
 const sendEveryMs = 75;

@@ -15,13 +15,13 @@ import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection, isTransient } from '../backends/calls/failures.ts';
 import { wireName } from '../backends/key-layout.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { bytes, decoded, type Format } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { deliveryUs } from '../runtime/delivery-budget.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { perStore } from '../runtime/per-store.ts';
 import { SharedPolls } from '../runtime/shared-polls.ts';
 import { type Streamable, streamable } from '../runtime/streamable.ts';
+import { bytes, decoded, type Format } from '../values/formats.ts';
 import type { OutputEvent, OutputOptions, OutputReader, OutputSoFar } from './types.ts';
 
 type Source = Pick<QueueContext, 'core' | 'queue' | 'name' | 'outputFormat'>;

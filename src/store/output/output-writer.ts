@@ -4,7 +4,7 @@ import { handlerWriter } from '../../primitives/output/output-log.ts';
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { groupPath, type StepRef } from '../../primitives/workflow/step-record.ts';
 import { hasCode } from '../backends/calls/failures.ts';
-import { encodeForCall, text } from '../keys/formats.ts';
+import { encodeForCall, text } from '../values/formats.ts';
 import { type BufferHost, OutputBuffer, type Source } from './output-buffer.ts';
 
 export interface OutputHost extends BufferHost {

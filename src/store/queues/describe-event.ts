@@ -4,8 +4,8 @@ import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import { stepResultSizeMax } from '../../primitives/workflow/journal.ts';
 import { escaped, wireName } from '../backends/key-layout.ts';
 import { idText, ifGiven, nameOf } from '../items/options.ts';
-import { checkedJsonText } from '../keys/formats.ts';
-import type { EventOptions } from '../keys/write-buffer.ts';
+import { checkedJsonText } from '../values/formats.ts';
+import type { EventOptions } from '../writes/write-buffer.ts';
 
 /** @throws QuorateError `invalid-name`, `unsupported-value`, `step-limit` */
 export function describeEvent(

@@ -11,7 +11,7 @@ import { name as isName } from '../../primitives/shape.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { bytes } from '../keys/formats.ts';
+import { bytes } from '../values/formats.ts';
 import { itemInfo } from './item-info.ts';
 import type { ItemHook, QueueWorkOptions } from './work-options.ts';
 import { Worker, type WorkerOptions } from './worker.ts';

@@ -6,9 +6,9 @@ import { write } from '../../primitives/keys.ts';
 import { pushItem } from '../../primitives/queue/push-item.ts';
 import type { PushOptions } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Receiver } from '../runtime/calls.ts';
 import { fenceOf } from '../runtime/options.ts';
+import type { PreparedPush } from '../writes/write-buffer.ts';
 import type { Dependent, StoredSettings } from './stored-settings.ts';
 
 export class PendingPush implements Receiver<unknown>, Dependent {

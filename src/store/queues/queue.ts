@@ -35,21 +35,6 @@ import {
 } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import {
-  encodeForCall,
-  encodeValue,
-  type Format,
-  type FormatLike,
-  formatOf,
-  type Json,
-} from '../keys/formats.ts';
-import type { ItemOptions } from '../keys/item-options.ts';
-import {
-  type EncodedWrites,
-  type EventOptions,
-  type PreparedPush,
-  WriteBuffer,
-} from '../keys/write-buffer.ts';
 import { followOutput, outputSoFar } from '../output/output-reader.ts';
 import type { OutputOptions, OutputReader, OutputSoFar } from '../output/types.ts';
 import type { Core } from '../runtime/core.ts';
@@ -66,6 +51,21 @@ import { checkWork } from '../runtime/task-tracker.ts';
 import { tracePush } from '../runtime/tracing.ts';
 import { Schedules } from '../stored-schedules/schedules.ts';
 import { runSchedules } from '../stored-schedules/waker.ts';
+import {
+  encodeForCall,
+  encodeValue,
+  type Format,
+  type FormatLike,
+  formatOf,
+  type Json,
+} from '../values/formats.ts';
+import type { ItemOptions } from '../writes/item-options.ts';
+import {
+  type EncodedWrites,
+  type EventOptions,
+  type PreparedPush,
+  WriteBuffer,
+} from '../writes/write-buffer.ts';
 import { concurrencyOf } from './concurrency.ts';
 import { describeEvent } from './describe-event.ts';
 import { hooksOf, hookWorker, subscribe } from './hooks.ts';

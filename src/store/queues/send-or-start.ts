@@ -5,10 +5,10 @@ import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or
 import { idText, itemOptionNames, readId, type SendOptions } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { encodeForCall, type Format } from '../keys/formats.ts';
-import type { ItemOptions } from '../keys/item-options.ts';
 import { answerPush, beginPush } from '../runtime/interruptions.ts';
 import { fenceOf, writeOptionNames } from '../runtime/options.ts';
+import { encodeForCall, type Format } from '../values/formats.ts';
+import type { ItemOptions } from '../writes/item-options.ts';
 import { describeEvent } from './describe-event.ts';
 import type { StoredSettings } from './stored-settings.ts';
 

@@ -7,12 +7,12 @@ import { fromText } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
 import { isRejection } from '../backends/calls/failures.ts';
 import { namedKey } from '../backends/key-layout.ts';
-import { jsonBytes } from '../keys/formats.ts';
-import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { commitCompletion } from '../locks/completion.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { fenceOf } from '../runtime/options.ts';
+import { jsonBytes } from '../values/formats.ts';
+import type { EncodedWrites } from '../writes/write-buffer.ts';
 import { type JobState, parseJob, type RunRecord, runsKept } from './jobs.ts';
 
 export class JobRecord {

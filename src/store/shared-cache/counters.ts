@@ -15,10 +15,10 @@ import { freeCounters, freedPerCall, getCounter, setCounter } from '../../primit
 import { getKey, putKey, write } from '../../primitives/keys.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode } from '../backends/calls/failures.ts';
-import { jsonBytes } from '../keys/formats.ts';
 import { eraOf } from '../keys/seen-history.ts';
 import { writePastQuota } from '../local/past-quota.ts';
 import type { Core } from '../runtime/core.ts';
+import { jsonBytes } from '../values/formats.ts';
 import type { CallWindow } from './call-window.ts';
 import { countersRange, type Layout } from './layout.ts';
 import { partsOf } from './parts.ts';

@@ -7,8 +7,8 @@ import * as is from '../../primitives/shape.ts';
 import { keyText } from '../backends/key-layout.ts';
 import { type Link, linkOf } from '../channels/link.ts';
 import { Subscriber } from '../channels/subscriber.ts';
-import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
+import { jsonBytes } from '../values/formats.ts';
 
 const from = is.text;
 const stamp = is.count;

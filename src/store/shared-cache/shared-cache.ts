@@ -5,6 +5,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readNumber, readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { aborted } from '../backends/calls/deadline.ts';
+import type { Invalidation } from '../local/cache.ts';
+import type { Core } from '../runtime/core.ts';
+import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
 import {
   decoded,
   decodeKeyValue,
@@ -12,10 +15,7 @@ import {
   type Format,
   type FormatLike,
   formatOf,
-} from '../keys/formats.ts';
-import type { Invalidation } from '../local/cache.ts';
-import type { Core } from '../runtime/core.ts';
-import { type CallOptions, callOptionNames, noOptions } from '../runtime/options.ts';
+} from '../values/formats.ts';
 import { type CacheState, deletion } from './cache-state.ts';
 import { countersRange } from './layout.ts';
 import { openCache } from './open-caches.ts';

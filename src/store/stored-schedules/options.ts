@@ -15,8 +15,8 @@ import {
   readTime,
   retryMsOf,
 } from '../items/options.ts';
-import type { ItemOptions } from '../keys/item-options.ts';
 import { type CallOptions, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
+import type { ItemOptions } from '../writes/item-options.ts';
 import { type Settings, type Timing, timesOf } from './record.ts';
 
 /** The options that a schedule gives each of its items. */

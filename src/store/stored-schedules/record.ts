@@ -4,10 +4,10 @@
  * The stored layout must stay compatible.
  */
 import { wrongValue } from '../../base/known-options.ts';
-import type { ItemOptions } from '../keys/item-options.ts';
 import { checkPattern, checkTimeZone } from '../schedules/ambiguity.ts';
 import { lateMsMax } from '../schedules/due-times.ts';
 import { isSameZone, type Timetable, timetableOf } from '../schedules/timetable.ts';
+import type { ItemOptions } from '../writes/item-options.ts';
 
 /** What decides the due times: `cron` with its `timeZone`, or `everyMs`. */
 export interface Timing {

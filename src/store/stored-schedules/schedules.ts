@@ -6,8 +6,8 @@ import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { escaped, keyBytes } from '../backends/key-layout.ts';
 import { idText, ifGiven } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { decoded, encodeValue, type Format } from '../keys/formats.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from '../runtime/options.ts';
+import { decoded, encodeValue, type Format } from '../values/formats.ts';
 import {
   type ListSchedulesOptions,
   type PutScheduleOptions,

@@ -15,12 +15,12 @@ import { stringifyJson } from '../../base/json.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { keyBytes, keyText, namedKey, nameOfWire, ownPrefix } from '../backends/key-layout.ts';
-import type { ByteRange } from '../keys/changes.ts';
-import { type Format, text } from '../keys/formats.ts';
 import { type Entry, Keyspace } from '../keys/keyspace.ts';
 import { type Transaction, transact } from '../keys/transaction.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions, WriteOptions } from '../runtime/options.ts';
+import { type Format, text } from '../values/formats.ts';
+import type { ByteRange } from '../writes/ranges.ts';
 import type { ScheduleRecord } from './record.ts';
 
 export interface Stored {

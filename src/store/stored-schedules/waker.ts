@@ -11,9 +11,9 @@ import { wireName } from '../backends/key-layout.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { changesOf } from '../keys/changes.ts';
-import { derivedId } from '../keys/derived-ids.ts';
-import type { PreparedPush } from '../keys/write-buffer.ts';
 import { campaign } from '../locks/lead.ts';
+import { derivedId } from '../writes/derived-ids.ts';
+import type { PreparedPush } from '../writes/write-buffer.ts';
 import { afterDue, type ScheduleRecord } from './record.ts';
 import { type Due, ScheduleTable, type Stored } from './table.ts';
 

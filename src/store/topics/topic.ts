@@ -8,6 +8,9 @@ import { lastOffset, publish } from '../../primitives/topic.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { wireName } from '../backends/key-layout.ts';
+import type { Core } from '../runtime/core.ts';
+import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
 import {
   decoded,
   encodeValue,
@@ -15,11 +18,8 @@ import {
   type FormatLike,
   formatOf,
   whenEncoded,
-} from '../keys/formats.ts';
-import type { PreparedMessage } from '../keys/write-buffer.ts';
-import type { Core } from '../runtime/core.ts';
-import { type CallOptions, callOptionNames } from '../runtime/options.ts';
-import { type Retention, retentionNames, retentionOf } from '../runtime/retention.ts';
+} from '../values/formats.ts';
+import type { PreparedMessage } from '../writes/write-buffer.ts';
 import { pacingOf } from './pacing.ts';
 import { type Page, ReadAhead } from './read-ahead.ts';
 import { TopicReader } from './topic-reader.ts';

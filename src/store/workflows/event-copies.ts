@@ -13,9 +13,9 @@ import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
 import { holdsEvent, type Step } from '../../primitives/workflow/step-record.ts';
 import { nameOfWire, strictText } from '../backends/key-layout.ts';
-import { idHash } from '../keys/derived-ids.ts';
-import { jsonBytes } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
+import { jsonBytes } from '../values/formats.ts';
+import { idHash } from '../writes/derived-ids.ts';
 
 export interface Copy {
   /** With its tag. */

@@ -7,8 +7,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson, toJsonOf } from '../../base/json.ts';
 import { isMap, isSet } from '../../base/type-checks.ts';
 import type { Step } from '../../primitives/workflow/step-record.ts';
-import { jsonText } from '../keys/formats.ts';
-import { findLoss } from '../keys/json-losses.ts';
+import { jsonText } from '../values/formats.ts';
+import { findLoss } from '../values/json-losses.ts';
 
 /** `Buffer` is missing in browsers. */
 const globals: Record<string, { from(items: unknown): unknown } | undefined> = Object(globalThis);

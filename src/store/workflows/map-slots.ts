@@ -6,7 +6,7 @@
 import { parseJson, stringifyJson } from '../../base/json.ts';
 import { journalSizeMax } from '../../primitives/workflow/journal.ts';
 import type { MapList } from '../../primitives/workflow/step-keys.ts';
-import { idHash } from '../keys/derived-ids.ts';
+import { idHash } from '../writes/derived-ids.ts';
 import { textOf } from './item-text.ts';
 
 const digestLength = 16;

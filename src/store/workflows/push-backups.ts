@@ -9,9 +9,9 @@ import type { Changes } from '../../primitives/changes.ts';
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { itemOutcomes } from '../../primitives/queue/inspect.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
-import { isDerived } from '../keys/derived-ids.ts';
 import { Flushes } from '../runtime/flush.ts';
 import { perStore } from '../runtime/per-store.ts';
+import { isDerived } from '../writes/derived-ids.ts';
 import type { StepHost } from './step-host.ts';
 
 type Host = Pick<StepHost, 'context' | 'id' | 'claim' | 'details' | 'session' | 'renewed'>;

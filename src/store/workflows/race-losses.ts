@@ -3,7 +3,7 @@ import { keyOf, labelOf, type Step } from '../../primitives/workflow/step-record
 import { describeError, hasCode } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import { isPermanent, PermanentError } from '../items/item-run.ts';
-import type { Json } from '../keys/formats.ts';
+import type { Json } from '../values/formats.ts';
 import type { Branch } from './branch.ts';
 import { reviveFailure } from './recorded-failure.ts';
 

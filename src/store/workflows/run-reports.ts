@@ -14,11 +14,11 @@ import {
   type StepRef,
 } from '../../primitives/workflow/step-record.ts';
 import { suspendItem } from '../../primitives/workflow/steps.ts';
-import { derivedId } from '../keys/derived-ids.ts';
-import { jsonBytes } from '../keys/formats.ts';
-import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { OutputWriter } from '../output/output-writer.ts';
 import type { Reply } from '../runtime/calls.ts';
+import { jsonBytes } from '../values/formats.ts';
+import { derivedId } from '../writes/derived-ids.ts';
+import type { EncodedWrites } from '../writes/write-buffer.ts';
 import { deletingCopies, hasCopy } from './event-copies.ts';
 import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
 import {

@@ -17,12 +17,12 @@ import {
 } from '../../primitives/workflow/workflow-steps.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { isPermanent } from '../items/item-run.ts';
-import { DerivedIds, type Origin } from '../keys/derived-ids.ts';
-import { jsonText } from '../keys/formats.ts';
-import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import { OutputWriter } from '../output/output-writer.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
+import { jsonText } from '../values/formats.ts';
+import { DerivedIds, type Origin } from '../writes/derived-ids.ts';
+import { type PreparedPush, WriteBuffer } from '../writes/write-buffer.ts';
 import type { Call } from './branch.ts';
 import { exactText, plainText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';

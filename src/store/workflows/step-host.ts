@@ -5,10 +5,10 @@ import { dueMsOf } from '../../primitives/queue/key-layout.ts';
 import type { GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/workflow/steps.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
-import type { Origin } from '../keys/derived-ids.ts';
 import type { OutputHost } from '../output/output-writer.ts';
 import type { Session } from '../runtime/session.ts';
 import type { Work } from '../runtime/work.ts';
+import type { Origin } from '../writes/derived-ids.ts';
 
 /** What a suspended run waits for. */
 export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' | 'until'>;

@@ -1,10 +1,10 @@
 /** `store.machine()` keeps its promises through simulated deploys and faults, and each check catches a planted bug. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { WriteBuffer } from '../../../src/store/keys/write-buffer.ts';
 import { Batch } from '../../../src/store/machines/batch.ts';
 import { Commit } from '../../../src/store/machines/commit.ts';
 import { Copy } from '../../../src/store/machines/copy.ts';
 import { FollowedCopy } from '../../../src/store/machines/followed-copy.ts';
+import { WriteBuffer } from '../../../src/store/writes/write-buffer.ts';
 import { sized } from '../../soak/sized.ts';
 import { runMachineDeploys } from '../rigs/store-machines/random-deploys.ts';
 

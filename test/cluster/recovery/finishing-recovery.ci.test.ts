@@ -1,6 +1,6 @@
 /** A recovery finishes despite restarts, bucket errors, jumping clocks and jobs that crash the process. */
 import { describe, expect, test } from 'vitest';
-import { text } from '../../../src/store/keys/formats.ts';
+import { text } from '../../../src/store/values/formats.ts';
 import { ClusterWorld, type Replica } from '../rigs/cluster-world.ts';
 import { add, one } from '../rigs/steps.ts';
 

@@ -3,8 +3,8 @@
  * push. Each item's completion writes a key instead, which a restore loses together with its push.
  */
 import { QuorateError } from '../../../src/base/errors.ts';
-import { json } from '../../../src/store/keys/formats.ts';
 import type { Store } from '../../../src/store/store.ts';
+import { json } from '../../../src/store/values/formats.ts';
 import { all } from '../../store/support/virtual-cluster.ts';
 import { untilHealthy } from './aftermath.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';

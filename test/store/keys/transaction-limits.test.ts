@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { durationMsMax } from '../../../src/base/check-number.ts';
 import { embeddedRequestBytesMax } from '../../../src/primitives/native/protocol.ts';
-import type { Writes } from '../../../src/store/keys/write-buffer.ts';
+import type { Writes } from '../../../src/store/writes/write-buffer.ts';
 import { bytes } from '../../../src/store.ts';
 import { rejects, rig } from '../support/rig.ts';
 

@@ -1,7 +1,7 @@
 /** Replicas of a simulated cluster use one shared cache at random, while faults happen. */
 import { partsOf } from '../../../src/store/backends/embedded/clustered.ts';
-import { text } from '../../../src/store/keys/formats.ts';
 import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
+import { text } from '../../../src/store/values/formats.ts';
 import {
   type Build,
   ClusterWorld,

@@ -3,8 +3,8 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { LeaseShare } from '../../../src/cluster/lease/lease-share.ts';
 import { coolOffMs, LeaseGrants, leaseMs } from '../../../src/kv/store/read-leases/grants.ts';
 import { partsOf } from '../../../src/store/backends/embedded/clustered.ts';
-import { text } from '../../../src/store/keys/formats.ts';
 import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
+import { text } from '../../../src/store/values/formats.ts';
 import {
   ClusterWorld,
   type Replica,

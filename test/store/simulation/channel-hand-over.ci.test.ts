@@ -1,6 +1,6 @@
 /** Channels through changes of leader, on simulated members. */
 import { expect, it } from 'vitest';
-import { text } from '../../../src/store/keys/formats.ts';
+import { text } from '../../../src/store/values/formats.ts';
 import { ClusterWorld, type Replica } from '../../cluster/rigs/cluster-world.ts';
 
 async function start(kind: 'cluster' | 'peers') {

@@ -2,10 +2,10 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SendOrStart } from '../../../src/primitives/workflow/send-or-start.ts';
-import { DerivedIds } from '../../../src/store/keys/derived-ids.ts';
 import { MapSlots } from '../../../src/store/workflows/map-slots.ts';
 import { PatchCheck } from '../../../src/store/workflows/patch-check.ts';
 import { StepCommands } from '../../../src/store/workflows/step-commands.ts';
+import { DerivedIds } from '../../../src/store/writes/derived-ids.ts';
 import { sized } from '../../soak/sized.ts';
 import { runEffectTrial } from '../support/effect-trial.ts';
 import { allowMismatches } from '../support/lenient-runs.ts';

@@ -4,8 +4,8 @@ import { LocalSessions } from '../../../../src/adapters/express-session/local-se
 import type { SessionContent } from '../../../../src/adapters/express-session/stored-sessions.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/ports/sleep.ts';
-import { json } from '../../../../src/store/keys/formats.ts';
 import { localStateOf } from '../../../../src/store/local/local-state.ts';
+import { json } from '../../../../src/store/values/formats.ts';
 import { ClusterWorld, type Replica } from '../../../cluster/rigs/cluster-world.ts';
 import { costMax, LocalCheckers, limits, staleMs } from './local-checkers.ts';
 

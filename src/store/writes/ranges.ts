@@ -9,7 +9,12 @@ import { quotable } from '../../base/quoting.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { eventCopyPrefix, isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
 import { type Key, keyBytes, keyText, ownPrefix } from '../backends/key-layout.ts';
-import type { ByteRange } from './changes.ts';
+
+/** A range of keys, as in requests. */
+export interface ByteRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
 
 /** Selects keys of a keyspace. An empty object selects all keys. */
 export interface KeyRange {

@@ -8,7 +8,7 @@ import { latin1 } from '../../base/latin1.ts';
 import { packItems } from '../../primitives/queue/item-pack.ts';
 import { placeAt } from '../../primitives/queue/key-layout.ts';
 import type { Push } from '../../primitives/queue/push.ts';
-import { jsonText } from './formats.ts';
+import { jsonText } from '../values/formats.ts';
 
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const idHash: { sha256Hex: ((text: string) => string) | undefined } = {

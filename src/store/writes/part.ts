@@ -1,5 +1,5 @@
 /** A keyspace as transactions see it. */
-import type { Format } from './formats.ts';
+import type { Format } from '../values/formats.ts';
 import type { Ranges } from './ranges.ts';
 
 /** A keyspace's location and value format. */
