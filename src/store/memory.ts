@@ -3,10 +3,10 @@
 import { type NamesOf, readOptions, readValue, wrongValue } from '../base/known-options.ts';
 import type { Sha256 } from '../ports/crypto.ts';
 import type { Logger } from '../ports/logger.ts';
-import { InstanceBackend } from './backends/instance-backend.ts';
-import { ManualClock, type RealTime } from './backends/manual-clock.ts';
-import { MemoryBucket, type Recover } from './backends/memory-bucket.ts';
-import { MemoryCluster } from './backends/memory-cluster.ts';
+import { InstanceBackend } from './backends/memory/instance-backend.ts';
+import { ManualClock, type RealTime } from './backends/memory/manual-clock.ts';
+import { MemoryBucket, type Recover } from './backends/memory/memory-bucket.ts';
+import { MemoryCluster } from './backends/memory/memory-cluster.ts';
 import { type StoreOptions, storeOptionNames } from './backends/store-options.ts';
 import { handlerContext } from './runtime/handler-context.ts';
 import { readCloseOptions } from './runtime/shutdown.ts';

@@ -6,7 +6,7 @@ import { wrongValue } from '../base/known-options.ts';
 import { isPlainObject } from '../base/type-checks.ts';
 import { brief, sourceLine } from '../platform/virtual/source-line.ts';
 import { virtualProcess } from '../platform/virtual/virtual-process.ts';
-import { never } from '../store/backends/instance-backend.ts';
+import { never } from '../store/backends/memory/instance-backend.ts';
 import { type Call, cutMs } from './plans.ts';
 import type { Caller } from './roles.ts';
 

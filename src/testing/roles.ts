@@ -1,6 +1,6 @@
 /** What the parts of a run need of each other: an `Instance` of its `Stage`, and the other way round. */
 import type { CancelSignal } from '../base/cancel-signal.ts';
-import type { MemoryBucket } from '../store/backends/memory-bucket.ts';
+import type { MemoryBucket } from '../store/backends/memory/memory-bucket.ts';
 import type { Settings, StoreFaultKind } from './options.ts';
 import type { Call, CallType, Side } from './plans.ts';
 import type { ProcessHost, SimulatedProcess } from './simulated-process.ts';

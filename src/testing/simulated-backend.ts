@@ -3,12 +3,12 @@ import type { RangeRequest } from '../mvcc/request.ts';
 import { sleep } from '../ports/sleep.ts';
 import { messageKinds, type WireCall } from '../primitives/native/protocol.ts';
 import type { BackgroundRenewal } from '../store/backends/backend.ts';
+import { nameOfWire } from '../store/backends/key-layout.ts';
 import {
   type BackendRequest,
   callsOf,
   InstanceBackend,
-} from '../store/backends/instance-backend.ts';
-import { nameOfWire } from '../store/backends/key-layout.ts';
+} from '../store/backends/memory/instance-backend.ts';
 import type { CallType } from './plans.ts';
 import type { Caller } from './roles.ts';
 

@@ -7,7 +7,7 @@ import { Client } from '../../src/client/client.ts';
 import { type ClientPorts, Connection } from '../../src/client/connection.ts';
 import { operateMembers } from '../../src/operator/operator.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
-import { ManualClock } from '../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../src/store/backends/memory/manual-clock.ts';
 
 /** An operator of a member that responds only after ten seconds. */
 function paused(timeoutMs: number, requestTimeoutMs = 5_000) {

@@ -8,7 +8,7 @@ import { Peers } from '../../src/engine/peers/peers.ts';
 import { rangeRequest } from '../../src/mvcc/make-request.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { messageKinds } from '../../src/primitives/native/protocol.ts';
-import { ManualClock } from '../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../src/store/backends/memory/manual-clock.ts';
 import { RemoteBackend } from '../../src/store/backends/remote-backend.ts';
 import { storeRequestKinds } from '../../src/store/backends/store-calls.ts';
 

@@ -7,7 +7,7 @@ import { Request } from '../../src/client/requests.ts';
 import { statusOfError } from '../../src/etcd/errors.ts';
 import { keepDoubt } from '../../src/server/services/store.ts';
 import { codedError } from '../../src/store/backends/etcd/etcd-errors.ts';
-import { ManualClock } from '../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../src/store/backends/memory/manual-clock.ts';
 
 const failure = (code: ErrorCode, maybeApplied: boolean) =>
   new QuorateError(code, `injected ${code}`, { maybeApplied });

@@ -16,7 +16,7 @@ import {
   restoreSnapshot,
   saveSnapshot,
 } from '../../src/server.ts';
-import { ManualClock } from '../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../src/store/backends/memory/manual-clock.ts';
 import { freePorts } from '../processes/ports.ts';
 import { expectMode, skipOnWindows } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';

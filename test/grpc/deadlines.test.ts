@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { Deadlines } from '../../src/grpc/deadlines.ts';
 import { timerDelayMsMax } from '../../src/ports/clock.ts';
-import { ManualClock } from '../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../src/store/backends/memory/manual-clock.ts';
 
 function begin() {
   const clock = new ManualClock(0);

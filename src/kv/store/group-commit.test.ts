@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ManualClock } from '../../store/backends/manual-clock.ts';
+import { ManualClock } from '../../store/backends/memory/manual-clock.ts';
 import {
   busyCallsMin,
   GroupCommit,

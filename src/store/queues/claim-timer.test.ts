@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { ManualClock } from '../backends/manual-clock.ts';
+import { ManualClock } from '../backends/memory/manual-clock.ts';
 import { ClaimTimer } from './claim-timer.ts';
 
 function start(hasHalfway: boolean) {

@@ -22,7 +22,7 @@ import { cacheHandler, withQuorate } from '../../../src/next.ts';
 import { ForeignServer } from '../../../src/platform/http/foreign-server.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { keyBytes } from '../../../src/store/backends/key-layout.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 import { memoryStore } from '../../../src/store.ts';
 import { rejects } from '../support/rig.ts';
 

@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { KnownHistory } from '../../../src/cluster/replica/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../../src/ports/shared-directory.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import {
   openSharedBackend,
   type SharedBackendInit,

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { Gauge, Registry } from '../../../src/member/monitoring/prometheus.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { SwitchingBackend } from '../../../src/store/backends/switching-backend.ts';
 import { Store } from '../../../src/store/store.ts';
 import { failing, forever, type Overrides, override, rejects } from '../support/rig.ts';

@@ -2,9 +2,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { heapLimitBytes } from '../../../src/platform/process/process-info.ts';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
 import { headroomBytes } from '../../../src/store/runtime/held-bytes.ts';
 import {

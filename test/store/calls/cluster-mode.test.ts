@@ -4,7 +4,7 @@ import { knownFeatures } from '../../../src/base/features.ts';
 import { encodeMessage, type Status } from '../../../src/primitives/native/protocol.ts';
 import { receiptRetentionMs } from '../../../src/primitives/native/receipts.ts';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { ClusterMode } from '../../../src/store/runtime/cluster-mode.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { failing, forever, type Overrides, override, rejects, rig } from '../support/rig.ts';

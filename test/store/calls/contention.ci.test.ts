@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { nativeRequired } from '../../../src/primitives/view.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { Store } from '../../../src/store/store.ts';
 import { relayBackend } from '../support/relay-backend.ts';
 

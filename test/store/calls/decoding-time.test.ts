@@ -1,9 +1,9 @@
 /** Reading values that are slow to decode. */
 import { expect, it, onTestFinished } from 'vitest';
 import { sliceUs } from '../../../src/ports/scheduler.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { Store } from '../../../src/store/store.ts';
 import { numbers } from '../support/rig.ts';
 

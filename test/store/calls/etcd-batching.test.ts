@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { putRequest } from '../../../src/mvcc/make-request.ts';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { ContentionBackoff } from '../../../src/store/runtime/optimistic/contention-backoff.ts';
 import { SharedLeases } from '../../../src/store/runtime/optimistic/shared-leases.ts';
 import { Session } from '../../../src/store/runtime/session.ts';

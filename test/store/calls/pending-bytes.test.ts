@@ -9,7 +9,7 @@ import { completeItem, reportProgress } from '../../../src/primitives/queue/work
 import { readJournal } from '../../../src/primitives/workflow/journal-reads.ts';
 import { recordStep } from '../../../src/primitives/workflow/steps.ts';
 import { startStep } from '../../../src/primitives/workflow/workflow-steps.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 import {
   callBytes,
   PendingBytes,

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { timerDelayMsMax } from '../../../src/ports/clock.ts';
 import { after } from '../../../src/ports/sleep.ts';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { QuorateError } from '../../../src/store.ts';
 import { fail, failing, forever, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

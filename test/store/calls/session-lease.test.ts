@@ -1,7 +1,7 @@
 /** The lease behind a store's locks and claims: when it is granted, renewed, lost and revoked. */
 import { describe, expect, it, vi } from 'vitest';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { SessionKeeper } from '../../../src/store/runtime/session.ts';
 import { QuorateError } from '../../../src/store.ts';
 import { failing, forever, type Overrides, override, rejects } from '../support/rig.ts';

@@ -1,9 +1,9 @@
 /** Bulk work on the application's side is spread over turns of the event loop. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Gauge, Registry } from '../../../src/member/monitoring/prometheus.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { samplesPerTurn, slicedRegistry } from '../../../src/store/metrics/sliced-registry.ts';
 import {
   deliveredBytesPerTurnMax,

@@ -1,7 +1,7 @@
 /** Finished calls and closed stores leave no timers, listeners or watches behind. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 import { json, memoryStore } from '../../../src/store.ts';
 import { failing, forever, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';

@@ -2,7 +2,7 @@
 
 import { expect, it, vi } from 'vitest';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { ShutdownPhase } from '../../../src/store/runtime/shutdown-phase.ts';
 import { TaskTracker } from '../../../src/store/runtime/task-tracker.ts';
 import { failing, forever, rejects } from '../support/rig.ts';

@@ -3,8 +3,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { checkPrototypes, withoutAdditions } from '../../../src/base/prototypes.ts';
 import { encodeCommand } from '../../../src/kv/command.ts';
 import type { KvCommand } from '../../../src/mvcc/command.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { bytes, put, txn } from '../../mvcc/requests.ts';
 
 function applyInOneTurn({ machine }: MemoryCluster, commands: readonly KvCommand[]): void {

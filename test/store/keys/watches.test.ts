@@ -3,9 +3,9 @@
 import * as v from 'valibot';
 import { expect, it, vi } from 'vitest';
 import { historyGone } from '../../../src/store/backends/kv-backend.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { Store } from '../../../src/store/store.ts';
 import { json } from '../../../src/store.ts';
 import { failing, rejects, rig } from '../support/rig.ts';

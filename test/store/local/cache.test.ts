@@ -1,7 +1,7 @@
 /** The cache: shared loads, invalidations, and the proof of freshness. */
 import { expect, it } from 'vitest';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { type CacheOptions, json, text } from '../../../src/store.ts';
 import { fail, forever, numbers, override, rejects, rig } from '../support/rig.ts';
 import { metric } from '../support/session-rig.ts';

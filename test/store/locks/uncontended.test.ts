@@ -20,7 +20,7 @@ import { lockRangesOf } from '../../../src/primitives/native/lock-access.ts';
 import { indexedKeysMax } from '../../../src/primitives/native/lock-index.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import type { Held, Store } from '../../../src/store.ts';
 import { forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';

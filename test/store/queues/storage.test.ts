@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { latin1 } from '../../../src/base/latin1.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { rangeRequest } from '../../../src/mvcc/make-request.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import type { ItemRun } from '../../../src/store.ts';
 import { fail, forever, items, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';

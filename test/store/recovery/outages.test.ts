@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
-import type { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import type { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { connectStore } from '../../../src/store.ts';
 import { until } from '../../processes/waiting.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

@@ -1,9 +1,9 @@
 /** A connected store whose cluster is replaced by one with another history, as after a restore. */
 import { expect, it, vi } from 'vitest';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import { LockWatches } from '../../../src/store/locks/lock-watch.ts';
 import { Store } from '../../../src/store/store.ts';
 import { json, text } from '../../../src/store.ts';

@@ -1,8 +1,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import type { Logger } from '../../../src/ports/logger.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
 import { nextTimeOf, Timetable } from '../../../src/store/schedules/timetable.ts';
 import { memoryStore, type ScheduledRun } from '../../../src/store.ts';

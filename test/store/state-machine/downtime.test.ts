@@ -13,7 +13,7 @@ import {
 } from '../../../src/kv/store/clock-anchor.ts';
 import { Downtime, type DowntimeHost } from '../../../src/kv/store/downtime.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 
 const wallMs = 1_000_000;
 

@@ -10,7 +10,7 @@ import {
   rangeRequest,
   txnRequest,
 } from '../../../src/mvcc/make-request.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { forever, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 

@@ -2,9 +2,9 @@
 
 import { onTestFinished } from 'vitest';
 import type { QuorateError } from '../../../src/base/errors.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import type { Retention } from '../../../src/store/runtime/retention.ts';
 import { Store } from '../../../src/store/store.ts';
 import { messageBytesPerTurnMax } from '../../../src/store/topics/pacing.ts';

@@ -6,7 +6,7 @@ import {
   type WatchedRange,
   type WatchReceiver,
 } from '../../../src/store/backends/backend.ts';
-import type { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import type { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 
 export function relayBackend(
   backend: MemoryBackend,

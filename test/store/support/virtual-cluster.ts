@@ -2,9 +2,9 @@
 import { type Logger, silentLogger } from '../../../src/ports/logger.ts';
 import { nativeRequired } from '../../../src/primitives/view.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory/memory-cluster.ts';
 import type { StoreOptions } from '../../../src/store/backends/store-options.ts';
 import { Store } from '../../../src/store/store.ts';
 

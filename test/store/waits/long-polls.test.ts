@@ -16,7 +16,7 @@ import {
 } from '../../../src/primitives/native/protocol.ts';
 import type { WaitsResponse } from '../../../src/primitives/native/wait-protocol.ts';
 import { whenRegularReady } from '../../../src/primitives/queue/work.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { RemoteWatches } from '../../../src/store/backends/remote-watches.ts';
 import { serveStoreCalls, storeRequestKinds } from '../../../src/store/backends/store-calls.ts';
 import { Core } from '../../../src/store/runtime/core.ts';

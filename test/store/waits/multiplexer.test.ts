@@ -8,7 +8,7 @@ import {
   WaitMultiplexer,
   type WaitMultiplexerInit,
 } from '../../../src/store/backends/calls/wait-multiplexer.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 import { numbers } from '../support/rig.ts';
 
 function multiplexer(reportsProgress = false) {

@@ -3,7 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
 import { RetryingClient } from '../../../src/store/backends/calls/retrying-client.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { Polls } from '../../../src/store/runtime/polls.ts';
 import { failing, override, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';

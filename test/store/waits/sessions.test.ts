@@ -10,7 +10,7 @@ import {
   messageKinds,
 } from '../../../src/primitives/native/protocol.ts';
 import type { WaitsRequest, WaitsResponse } from '../../../src/primitives/native/wait-protocol.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 import { numbers, rejects } from '../support/rig.ts';
 
 const one = Uint8Array.of(1);

@@ -5,7 +5,7 @@
 import { QuorateError } from '../../../../src/base/errors.ts';
 import type { SeededRandom } from '../../../../src/base/seeded-random.ts';
 import type { Backend, BackendWatch } from '../../../../src/store/backends/backend.ts';
-import type { MemoryBackend } from '../../../../src/store/backends/memory-backend.ts';
+import type { MemoryBackend } from '../../../../src/store/backends/memory/memory-backend.ts';
 import { relayBackend } from '../relay-backend.ts';
 
 const latencyMsMax = 20;

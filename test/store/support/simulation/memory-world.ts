@@ -4,9 +4,9 @@
  */
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { SeededRandom } from '../../../../src/base/seeded-random.ts';
-import { ManualClock } from '../../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../../src/store/backends/memory-cluster.ts';
+import { ManualClock } from '../../../../src/store/backends/memory/manual-clock.ts';
+import { MemoryBackend } from '../../../../src/store/backends/memory/memory-backend.ts';
+import { MemoryCluster } from '../../../../src/store/backends/memory/memory-cluster.ts';
 import { Store } from '../../../../src/store/store.ts';
 import { faultyBackend } from './faulty-backend.ts';
 import { Invariants } from './invariants.ts';

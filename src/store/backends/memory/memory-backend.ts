@@ -1,16 +1,16 @@
 /** One instance's connection to an in-memory cluster, which a test can cut. */
-import { CancelController, whenFired } from '../../base/cancel-signal.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { SeededRandom } from '../../base/seeded-random.ts';
-import type { Kv } from '../../kv/api.ts';
-import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
-import { onlyReads } from '../../mvcc/check-request.ts';
-import type { RangeRequest, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
-import type { Cancel } from '../../ports/callbacks.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Sha256 } from '../../ports/crypto.ts';
-import { isForChannels, isLongPoll } from '../../primitives/native/protocol.ts';
-import { nativeRequired } from '../../primitives/view.ts';
+import { CancelController, whenFired } from '../../../base/cancel-signal.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { SeededRandom } from '../../../base/seeded-random.ts';
+import type { Kv } from '../../../kv/api.ts';
+import { coversRecords, withRecords } from '../../../kv/store/record-range.ts';
+import { onlyReads } from '../../../mvcc/check-request.ts';
+import type { RangeRequest, TxnRequest, TxnResponse } from '../../../mvcc/request.ts';
+import type { Cancel } from '../../../ports/callbacks.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Sha256 } from '../../../ports/crypto.ts';
+import { isForChannels, isLongPoll } from '../../../primitives/native/protocol.ts';
+import { nativeRequired } from '../../../primitives/view.ts';
 import {
   type AttemptLimits,
   Backend,
@@ -20,8 +20,8 @@ import {
   type StoreMember,
   type WatchedRange,
   type WatchReceiver,
-} from './backend.ts';
-import { watchKv } from './kv-backend.ts';
+} from '../backend.ts';
+import { watchKv } from '../kv-backend.ts';
 import { memoryBackup } from './memory-backup.ts';
 import type { MemoryCluster } from './memory-cluster.ts';
 

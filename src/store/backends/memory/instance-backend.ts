@@ -1,9 +1,9 @@
 /** The backend of one instance of `memoryStore()`. It has a bucket, can lose a reply, and can be killed. */
-import { QuorateError } from '../../base/errors.ts';
-import { onlyReads } from '../../mvcc/check-request.ts';
-import type { TxnRequest } from '../../mvcc/request.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Sha256 } from '../../ports/crypto.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { onlyReads } from '../../../mvcc/check-request.ts';
+import type { TxnRequest } from '../../../mvcc/request.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Sha256 } from '../../../ports/crypto.ts';
 import {
   commandsShape,
   decodeMessage,
@@ -13,14 +13,14 @@ import {
   queriesShape,
   type Status,
   type WireCall,
-} from '../../primitives/native/protocol.ts';
+} from '../../../primitives/native/protocol.ts';
 import type {
   AttemptLimits,
   BackendWatch,
   CallName,
   WatchedRange,
   WatchReceiver,
-} from './backend.ts';
+} from '../backend.ts';
 import { MemoryBackend } from './memory-backend.ts';
 import type { MemoryBucket } from './memory-bucket.ts';
 

@@ -3,25 +3,25 @@
  * replication.
  */
 
-import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
-import { SeededRandom } from '../../base/seeded-random.ts';
-import { ChannelHub } from '../../kv/channels/hub.ts';
-import { type Command, encodeCommand } from '../../kv/command.ts';
-import { KvMachine, type KvMachineOptions } from '../../kv/machine.ts';
-import { raiseRevision } from '../../kv/raise-revision.ts';
-import { StoreService } from '../../kv/store/store-service.ts';
-import { WatchHub } from '../../kv/watch/watch-hub.ts';
-import { raisesByCount } from '../../member/backup/restore-bumps.ts';
-import type { LeaseRevokeResponse } from '../../mvcc/request.ts';
-import type { Cancel } from '../../ports/callbacks.ts';
-import { type Logger, silentLogger } from '../../ports/logger.ts';
-import { spaceLevels } from '../../primitives/native/machine-view.ts';
-import { embeddedRequestBytesMax } from '../../primitives/native/protocol.ts';
-import { quotaBytesDefault } from '../../primitives/queue/kept-ids.ts';
-import { LayeredStore } from '../../storage/layered-store.ts';
-import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
-import { StateRestore } from '../../storage/state-stream.ts';
-import type { Lease } from './backend.ts';
+import { allFeatures, type Features, hasRelease } from '../../../base/features.ts';
+import { SeededRandom } from '../../../base/seeded-random.ts';
+import { ChannelHub } from '../../../kv/channels/hub.ts';
+import { type Command, encodeCommand } from '../../../kv/command.ts';
+import { KvMachine, type KvMachineOptions } from '../../../kv/machine.ts';
+import { raiseRevision } from '../../../kv/raise-revision.ts';
+import { StoreService } from '../../../kv/store/store-service.ts';
+import { WatchHub } from '../../../kv/watch/watch-hub.ts';
+import { raisesByCount } from '../../../member/backup/restore-bumps.ts';
+import type { LeaseRevokeResponse } from '../../../mvcc/request.ts';
+import type { Cancel } from '../../../ports/callbacks.ts';
+import { type Logger, silentLogger } from '../../../ports/logger.ts';
+import { spaceLevels } from '../../../primitives/native/machine-view.ts';
+import { embeddedRequestBytesMax } from '../../../primitives/native/protocol.ts';
+import { quotaBytesDefault } from '../../../primitives/queue/kept-ids.ts';
+import { LayeredStore } from '../../../storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../../storage/memory-ordered-store.ts';
+import { StateRestore } from '../../../storage/state-stream.ts';
+import type { Lease } from '../backend.ts';
 import type { ManualClock } from './manual-clock.ts';
 
 export class MemoryCluster {

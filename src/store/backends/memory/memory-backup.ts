@@ -1,8 +1,8 @@
 /** Writes an in-memory cluster as the backup of an embedded member. */
-import { BackupWriter } from '../../engine/backup/backup-writer.ts';
-import { origin } from '../../engine/group/origin.ts';
-import { GroupState } from '../../engine/group/state.ts';
-import type { Sha256 } from '../../ports/crypto.ts';
+import { BackupWriter } from '../../../engine/backup/backup-writer.ts';
+import { origin } from '../../../engine/group/origin.ts';
+import { GroupState } from '../../../engine/group/state.ts';
+import type { Sha256 } from '../../../ports/crypto.ts';
 import type { MemoryCluster } from './memory-cluster.ts';
 
 export function memoryBackup({ machine, clock }: MemoryCluster, sum: Sha256): Uint8Array[] {

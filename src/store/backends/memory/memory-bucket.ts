@@ -1,5 +1,5 @@
 /** The bucket of an in-memory cluster: a snapshot as of the last upload, from which it can recover. */
-import type { Status } from '../../primitives/native/protocol.ts';
+import type { Status } from '../../../primitives/native/protocol.ts';
 import type { MemoryCluster } from './memory-cluster.ts';
 
 /** As `cluster.recover`. */

@@ -1,6 +1,6 @@
 /** A test clock that advances only on request. */
-import type { Cancel } from '../../ports/callbacks.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Cancel } from '../../../ports/callbacks.ts';
+import type { Clock } from '../../../ports/clock.ts';
 
 /** Bounds `settle()`, which an endless immediate retry would otherwise keep from returning. */
 const turnsMax = 100_000;
