@@ -105,6 +105,7 @@ export type {
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
 export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions, QuotaOptions } from './store/counters/limit.ts';
+export type { ErrorDetails } from './store/items/error-details.ts';
 export {
   type ItemRun,
   type Jsonified,
@@ -154,7 +155,6 @@ export type {
   OutputState,
 } from './store/output/types.ts';
 export type { LiveConcurrency } from './store/queues/concurrency.ts';
-export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
 export type { ListedItem, ListOptions } from './store/queues/listing.ts';
 export type { PurgeOptions } from './store/queues/purge.ts';

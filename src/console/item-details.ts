@@ -5,10 +5,10 @@ import type { Described } from '../primitives/queue/inspect.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
 import { isBypass, keyOf, labelOf, type Step } from '../primitives/workflow/step-record.ts';
 import { nameOfWire } from '../store/backends/key-layout.ts';
+import { failureMessage } from '../store/items/recorded-failure.ts';
 import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
 import type { Reply } from '../store/runtime/calls.ts';
 import type { Core } from '../store/runtime/core.ts';
-import { failureMessage } from '../store/workflows/recorded-failure.ts';
 import { firstOf } from './paging.ts';
 import type { CrashDetails, ItemDetails, ItemSummary } from './queue-protocol.ts';
 

@@ -2,10 +2,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { timeoutMessage } from '../../primitives/queue/lifecycle.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
+import { ClaimExtension } from '../items/claim-extension.ts';
 import { lostHint } from '../workflows/lost-promises.ts';
 import type { StepHost } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
-import { ClaimExtension } from './claim-extension.ts';
 import { ClaimTimer } from './claim-timer.ts';
 
 export interface TimedAttempt extends StepHost {

@@ -7,9 +7,9 @@
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { after } from '../../ports/sleep.ts';
 import { claimStatus } from '../../primitives/queue/inspect.ts';
+import { backUpPush, flushesOf, isBackedUp } from '../items/push-backups.ts';
 import type { Core } from '../runtime/core.ts';
 import { perStore } from '../runtime/per-store.ts';
-import { backUpPush, flushesOf, isBackedUp } from '../workflows/push-backups.ts';
 import type { StepHost } from '../workflows/step-host.ts';
 import { isDerived, isOneOfSeveral } from '../writes/derived-ids.ts';
 

@@ -3,15 +3,15 @@
 import { failItem } from '../../primitives/queue/work.ts';
 import type { Deadline } from '../../primitives/workflow/deadlines.ts';
 import { hasCode } from '../backends/calls/failures.ts';
+import { encodeDetails } from '../items/error-details.ts';
 import { describeFailure } from '../items/failure-text.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { policyOf } from '../items/queue-context.ts';
+import { recordFailure } from '../items/recorded-failure.ts';
 import { isMistake } from '../workflows/mistakes.ts';
-import { recordFailure } from '../workflows/recorded-failure.ts';
 import { isRecordedFailure, prepareFailure, prepareNextAttempt } from '../workflows/run-reports.ts';
 import type { StepHost } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
-import { encodeDetails } from './error-details.ts';
 
 export interface Failed {
   readonly err: unknown;

@@ -14,6 +14,8 @@ import { queuePrefix } from '../../primitives/record-keys.ts';
 import { resumeItem } from '../../primitives/workflow/steps.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
+import { keepingClaim } from '../items/claim-extension.ts';
+import { completeJob } from '../items/completion.ts';
 import { type ItemRun, isPermanent } from '../items/item-run.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { ClaimOutput } from '../output/output-writer.ts';
@@ -34,7 +36,6 @@ import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
 import type { EncodedWrites } from '../writes/write-buffer.ts';
 import { AttemptTimeout, type TimedAttempt } from './attempt-timeout.ts';
-import { keepingClaim } from './claim-extension.ts';
 import { awaitBackup, mustAwaitBackup } from './derived-start.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
 import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
@@ -408,7 +409,7 @@ export class ItemAttempt implements TimedAttempt {
     result = resultOf(this.context, this.logFields, returned.result),
   ): Promise<boolean> {
     const { writes } = returned;
-    const { core, queue } = this.context;
+    const { core, queue, workflow } = this.context;
     const { writer } = this.#handling;
     let attempts = 0;
     const isFinal = (error: unknown): boolean =>
@@ -420,7 +421,13 @@ export class ItemAttempt implements TimedAttempt {
         { action: 'complete a queue item', fields: this.logFields, isFinal },
         () => {
           attempts++;
-          return keepingClaim(this, complete(this, this.steps, args, writes?.blobs));
+          const isRun = core.executor.cluster.isNative && (this.steps ?? workflow) !== undefined;
+          return keepingClaim(
+            this,
+            isRun
+              ? complete(this, this.steps, args, writes?.blobs)
+              : completeJob(this, args, writes?.blobs),
+          );
         },
       );
       if (isCompleted) {

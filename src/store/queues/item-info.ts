@@ -9,13 +9,13 @@ import { isFinished } from '../../primitives/queue/queue-state.ts';
 import { type JournalPart, readJournal } from '../../primitives/workflow/journal-reads.ts';
 import { keyOf, type Step } from '../../primitives/workflow/step-record.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
+import { decodeDetails, type ErrorDetails } from '../items/error-details.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { failureMessage } from '../items/recorded-failure.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { decoded, type Json } from '../values/formats.ts';
-import { failureMessage } from '../workflows/recorded-failure.ts';
-import { decodeDetails, type ErrorDetails } from './error-details.ts';
 import { attemptsOf, labelsOf, parentsOf, refOf } from './item-links.ts';
 
 /** A dead-lettered item. */

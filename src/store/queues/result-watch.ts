@@ -8,11 +8,11 @@ import { itemOutcomes, type Outcome, whenFinished } from '../../primitives/queue
 import { Deadline } from '../backends/calls/deadline.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { wireName } from '../backends/key-layout.ts';
+import { decodeDetails, reviveError } from '../items/error-details.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { perStore } from '../runtime/per-store.ts';
 import { awaitedQueuesOf } from './awaited-queues.ts';
-import { decodeDetails, reviveError } from './error-details.ts';
 import { resultNotKept } from './handling.ts';
 import { TicketReturns, takeTickets } from './result-tickets.ts';
 

@@ -5,7 +5,7 @@
  */
 import type { Step } from '../../primitives/workflow/journal.ts';
 import { hasCode } from '../backends/calls/failures.ts';
-import { wasFatal } from './recorded-failure.ts';
+import { wasFatal } from '../items/recorded-failure.ts';
 import type { HostLink } from './step-host.ts';
 
 /** Whether a recorded failure is such an error, of this run or of its child. */

@@ -6,9 +6,9 @@
 import { nextSlice } from '../../ports/sleep.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
 import { recordMapList } from '../../primitives/workflow/branch-rules.ts';
+import { flushesOf } from '../items/push-backups.ts';
 import type { Call } from './branch.ts';
 import type { MapSlots } from './map-slots.ts';
-import { flushesOf } from './push-backups.ts';
 import type { StepCommands } from './step-commands.ts';
 import type { HostLink } from './step-host.ts';
 

@@ -3,9 +3,9 @@ import { keyOf, labelOf, type Step } from '../../primitives/workflow/step-record
 import { describeError, hasCode } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import { isPermanent, PermanentError } from '../items/item-run.ts';
+import { reviveFailure } from '../items/recorded-failure.ts';
 import type { Json } from '../values/formats.ts';
 import type { Branch } from './branch.ts';
-import { reviveFailure } from './recorded-failure.ts';
 
 /** A step or child that a losing branch had started. */
 export interface RaceLoser {

@@ -17,12 +17,12 @@ import {
   type Step,
 } from '../../primitives/workflow/step-record.ts';
 import { escaped } from '../backends/key-layout.ts';
+import { recordFailure, reviveFailure } from '../items/recorded-failure.ts';
 import { latestLockScope } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';
 import { markLost } from './lost-promises.ts';
 import { losersOf, lossesOf, withLosses } from './race-losses.ts';
-import { recordFailure, reviveFailure } from './recorded-failure.ts';
 import { unfollowedEvents } from './skipped-events.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 

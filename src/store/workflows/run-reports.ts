@@ -1,7 +1,6 @@
 /** What a run with steps tells the store when its attempt ends. */
 
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
-import { completeItem } from '../../primitives/queue/work.ts';
 import { failedBranchesSizeMax, markReruns } from '../../primitives/workflow/branch-rules.ts';
 import type { Deadline } from '../../primitives/workflow/deadlines.ts';
 import { eventsMax } from '../../primitives/workflow/journal.ts';
@@ -14,35 +13,35 @@ import {
   type StepRef,
 } from '../../primitives/workflow/step-record.ts';
 import { suspendItem } from '../../primitives/workflow/steps.ts';
+import type { Completion } from '../items/completion.ts';
+import { originOf } from '../items/held-item.ts';
+import { backUpPush, hasPushes, needsBackup } from '../items/push-backups.ts';
 import type { OutputWriter } from '../output/output-writer.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { jsonBytes } from '../values/formats.ts';
 import { derivedId } from '../writes/derived-ids.ts';
 import type { EncodedWrites } from '../writes/write-buffer.ts';
 import { deletingCopies, hasCopy } from './event-copies.ts';
-import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
 import {
   holdsKeptEvent,
   setAside,
   sortUnreachedWaits,
   type UnreachedWaits,
 } from './skipped-events.ts';
-import { originOf, type StepHost, type Suspension } from './step-host.ts';
+import type { StepHost, Suspension } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
-type Completion = Parameters<typeof completeRun.run>[1];
+type Consumed = Pick<Parameters<typeof completeRun.run>[1], 'seen' | 'unread'>;
 
 /** Completes the item, and reports the events that it has not consumed. Returns false if the claim has ended. */
 export async function complete(
   host: StepHost,
   runner: StepRunner | undefined,
-  given: Parameters<typeof completeItem.run>[1],
+  given: Completion,
   blobs: readonly Uint8Array[] | undefined,
 ): Promise<boolean> {
-  const { core, name, workflow } = host.context;
+  const { core, name } = host.context;
   if (hasPushes(given.changes) && needsBackup(host)) await backUpPush(host);
-  if (!core.executor.cluster.isNative || (runner ?? workflow) === undefined)
-    return (await core.executor.run(completeItem, given, {}, blobs)).value;
   const value = await end(runner, (consumed) =>
     core.executor.run(completeRun, { ...given, ...consumed }, {}, blobs),
   );
@@ -90,7 +89,7 @@ export async function continueAsNew(
 /** Tells the command that ends a run which events it has consumed. @throws QuorateError `workflow-mismatch` */
 async function end<Result>(
   runner: StepRunner | undefined,
-  send: (consumed: Pick<Completion, 'seen' | 'unread'>) => Promise<Reply<Result>>,
+  send: (consumed: Consumed) => Promise<Reply<Result>>,
 ): Promise<Result> {
   if (runner === undefined) return (await send({ seen: 0 })).value;
   const { records, history, link } = runner;

@@ -16,7 +16,10 @@ import {
   stopStep,
 } from '../../primitives/workflow/workflow-steps.ts';
 import { hasCode } from '../backends/calls/failures.ts';
+import { originOf } from '../items/held-item.ts';
 import { isPermanent } from '../items/item-run.ts';
+import { hasPushes } from '../items/push-backups.ts';
+import { recordFailure } from '../items/recorded-failure.ts';
 import { OutputWriter } from '../output/output-writer.ts';
 import { wasCutShort } from '../runtime/interruptions.ts';
 import { traceStep } from '../runtime/tracing.ts';
@@ -26,11 +29,9 @@ import { type PreparedPush, WriteBuffer } from '../writes/write-buffer.ts';
 import type { Call } from './branch.ts';
 import { exactText, plainText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';
-import { hasPushes } from './push-backups.ts';
-import { recordFailure } from './recorded-failure.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
 import type { StepCommands } from './step-commands.ts';
-import { type HostLink, originOf } from './step-host.ts';
+import type { HostLink } from './step-host.ts';
 import type { StepPolicy } from './step-policy.ts';
 import type { StepRecords } from './step-records.ts';
 import { mustRunAlone, StepTurns } from './step-turns.ts';

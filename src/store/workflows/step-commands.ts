@@ -6,9 +6,9 @@ import { reportProgress } from '../../primitives/queue/work.ts';
 import type { Rule } from '../../primitives/view.ts';
 import type { Step } from '../../primitives/workflow/journal.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
+import { afterBackup, needsBackup } from '../items/push-backups.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Call } from './branch.ts';
-import { afterBackup, needsBackup } from './push-backups.ts';
 import type { HostLink } from './step-host.ts';
 
 /** Keeps the batches of a wide run short, and with them the blocks of the event loop. */

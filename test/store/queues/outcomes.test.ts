@@ -1,6 +1,6 @@
 /** How an item's outcome reaches hooks and waiting callers, whatever the retention. */
 import { describe, expect, it } from 'vitest';
-import { decodeDetails, encodeDetails } from '../../../src/store/queues/error-details.ts';
+import { decodeDetails, encodeDetails } from '../../../src/store/items/error-details.ts';
 import { type ItemInfo, json, PermanentError } from '../../../src/store.ts';
 import { fail, forever, items, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';

@@ -2,13 +2,13 @@
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
-import { describeFailure } from '../../../src/store/items/failure-text.ts';
 import {
   decodeDetails,
   encodeDetails,
   reviveError,
-} from '../../../src/store/queues/error-details.ts';
-import { recordFailure, reviveFailure } from '../../../src/store/workflows/recorded-failure.ts';
+} from '../../../src/store/items/error-details.ts';
+import { describeFailure } from '../../../src/store/items/failure-text.ts';
+import { recordFailure, reviveFailure } from '../../../src/store/items/recorded-failure.ts';
 import { memoryStore, PermanentError } from '../../../src/store.ts';
 import { numbers } from '../support/rig.ts';
 

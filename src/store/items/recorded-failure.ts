@@ -7,8 +7,8 @@ import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { failureSizeMax } from '../../primitives/workflow/journal.ts';
 import { describeError } from '../backends/calls/failures.ts';
-import { describeFailure } from '../items/failure-text.ts';
-import { PermanentError } from '../items/item-run.ts';
+import { describeFailure } from './failure-text.ts';
+import { PermanentError } from './item-run.ts';
 
 /** If `name` is absent, the thrown value was not an error, and `value` holds it. */
 interface Recorded {

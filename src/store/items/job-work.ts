@@ -2,9 +2,9 @@
 import { incarnationOf } from '../../primitives/queue/incarnation.ts';
 import { ownerOf } from '../../primitives/queue/notices.ts';
 import { Work } from '../runtime/work.ts';
-import { runIdOf, type StepHost } from '../workflows/step-host.ts';
+import { type HeldItem, runIdOf } from './held-item.ts';
 
-export function jobWork(host: StepHost, isRunning: () => boolean): Work {
+export function jobWork(host: HeldItem, isRunning: () => boolean): Work {
   const { context, claim, details } = host;
   const { queue } = context;
   const id = runIdOf(host);

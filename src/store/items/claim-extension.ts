@@ -7,9 +7,9 @@ import { wireDuration } from '../../base/check-number.ts';
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { extendClaim, reportProgress } from '../../primitives/queue/work.ts';
 import { hasCode } from '../backends/calls/failures.ts';
-import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
-import type { StepHost } from '../workflows/step-host.ts';
+import type { HeldItem } from './held-item.ts';
+import type { QueueContext } from './queue-context.ts';
 
 export class ClaimExtension {
   readonly #context: QueueContext;
@@ -42,7 +42,7 @@ export class ClaimExtension {
 
 /** A handler that has finished must not run again because its writes wait for space. */
 export function keepingClaim<Result>(
-  { context, claim }: StepHost,
+  { context, claim }: HeldItem,
   ending: Promise<Result>,
 ): Promise<Result> {
   const { core, queue } = context;

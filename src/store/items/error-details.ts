@@ -3,7 +3,7 @@ import { clipText } from '../../base/clip-text.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { diagnosticLengthMax } from '../../primitives/queue/item-texts.ts';
 import { describeError } from '../backends/calls/failures.ts';
-import { codeOf, fieldOf, listOf } from '../items/failure-text.ts';
+import { codeOf, fieldOf, listOf } from './failure-text.ts';
 
 /** What an item keeps of its last error besides the message. Plain etcd keeps none of it. */
 export interface ErrorDetails {

@@ -12,9 +12,7 @@ import { reportProgress } from '../../primitives/queue/work.ts';
 import { Flushes } from '../runtime/flush.ts';
 import { perStore } from '../runtime/per-store.ts';
 import { isDerived } from '../writes/derived-ids.ts';
-import type { StepHost } from './step-host.ts';
-
-type Host = Pick<StepHost, 'context' | 'id' | 'claim' | 'details' | 'session' | 'renewed'>;
+import type { HeldItem } from './held-item.ts';
 
 /** An upload covers the pushes before this cluster time. */
 interface Upload {
@@ -33,18 +31,18 @@ export const flushesOf = perStore(({ client }) => ({
   prompt: new Flushes(client, 'upload'),
 }));
 /** These two belong to a session, because a recovery ends those. */
-const backedUpUntilMs = new WeakMap<Host['session'], number>();
-const latestUploads = new WeakMap<Host['session'], Upload>();
+const backedUpUntilMs = new WeakMap<HeldItem['session'], number>();
+const latestUploads = new WeakMap<HeldItem['session'], Upload>();
 /** The calls of one attempt share a wait. */
-const backups = new WeakMap<Host, Promise<void> | 'done'>();
+const backups = new WeakMap<HeldItem, Promise<void> | 'done'>();
 
-const isPushedBefore = ({ details }: Host, timeMs = 0): boolean =>
+const isPushedBefore = ({ details }: HeldItem, timeMs = 0): boolean =>
   (details.pushedMs ?? Number.POSITIVE_INFINITY) < timeMs;
 
 export const hasPushes = (changes: Changes | undefined): boolean =>
   Boolean(changes?.pushes?.length);
 
-export function needsBackup(host: Host): boolean {
+export function needsBackup(host: HeldItem): boolean {
   const { context, claim, details } = host;
   const { cluster } = context.core.executor;
   if (!cluster.recoversAutomatically) {
@@ -58,11 +56,11 @@ export function needsBackup(host: Host): boolean {
   return !isBackedUp(host);
 }
 
-export const isBackedUp = (host: Host): boolean =>
+export const isBackedUp = (host: HeldItem): boolean =>
   isPushedBefore(host, backedUpUntilMs.get(host.session)) || backups.get(host) === 'done';
 
 /** One try to get the item's push into the bucket. It keeps the claim, because an outage is not the item's fault. */
-export async function backUpPush(host: Host): Promise<void> {
+export async function backUpPush(host: HeldItem): Promise<void> {
   const known = backups.get(host);
   if (known !== undefined) return known === 'done' ? undefined : known;
   const ended = new CancelController();
@@ -81,12 +79,12 @@ export async function backUpPush(host: Host): Promise<void> {
 }
 
 /** Sends a command that needs the backup. If a recovery comes in between, the command finds its claim ended. */
-export function afterBackup<Result>(host: Host, send: () => Promise<Result>): Promise<Result> {
+export function afterBackup<Result>(host: HeldItem, send: () => Promise<Result>): Promise<Result> {
   return needsBackup(host) ? backUpPush(host).then(send) : send();
 }
 
 /** All handlers of a store share the uploads. */
-async function joinUpload(host: Host, ended: CancelController): Promise<void> {
+async function joinUpload(host: HeldItem, ended: CancelController): Promise<void> {
   const { session } = host;
   const latest = latestUploads.get(session);
   const upload = latest && isPushedBefore(host, latest.untilMs) ? latest : startUpload(host);
@@ -98,7 +96,7 @@ async function joinUpload(host: Host, ended: CancelController): Promise<void> {
   backedUpUntilMs.set(session, Math.max(upload.untilMs, backedUpUntilMs.get(session) ?? 0));
 }
 
-function startUpload({ context: { core }, details, session }: Host): Upload {
+function startUpload({ context: { core }, details, session }: HeldItem): Upload {
   // The claim has committed, and with it every push of an earlier time.
   const upload = { untilMs: details.startedMs ?? 0, done: flushesOf(core).paced.upload({}) };
   latestUploads.set(session, upload);
@@ -106,7 +104,11 @@ function startUpload({ context: { core }, details, session }: Host): Upload {
 }
 
 /** Resolves when what `upload` covers is in the bucket, which is sooner if a caller waits for the item. */
-async function hurryIfAwaited(host: Host, upload: Upload, ended: CancelController): Promise<void> {
+async function hurryIfAwaited(
+  host: HeldItem,
+  upload: Upload,
+  ended: CancelController,
+): Promise<void> {
   const { core } = host.context;
   for (const pauseMs of awaitedChecksMs) {
     if (pauseMs > 0) await core.client.rest(pauseMs, ended);
@@ -117,7 +119,11 @@ async function hurryIfAwaited(host: Host, upload: Upload, ended: CancelControlle
 }
 
 /** Never rejects: the answer only affects the delay. */
-async function isAwaited({ context: { core, queue, name }, claim, id }: Host): Promise<boolean> {
+async function isAwaited({
+  context: { core, queue, name },
+  claim,
+  id,
+}: HeldItem): Promise<boolean> {
   try {
     const { value } = await core.executor.run(itemOutcomes, { queue, ids: [claim.id] });
     return value.isAwaited === true;
@@ -127,7 +133,7 @@ async function isAwaited({ context: { core, queue, name }, claim, id }: Host): P
   }
 }
 
-async function keepClaim(host: Host, ended: CancelController): Promise<void> {
+async function keepClaim(host: HeldItem, ended: CancelController): Promise<void> {
   const { core, policy } = host.context;
   const everyMs = policy.visibilityMs / 3;
   await core.client.rest(Math.min(firstRenewalMs, everyMs), ended);
@@ -138,7 +144,7 @@ async function keepClaim(host: Host, ended: CancelController): Promise<void> {
 }
 
 /** Never rejects: the command that follows the backup shows whether the claim has lasted. */
-async function renewClaim(host: Host): Promise<void> {
+async function renewClaim(host: HeldItem): Promise<void> {
   const { core, queue, name } = host.context;
   try {
     await core.executor.run(reportProgress, { queue, claim: host.claim });
