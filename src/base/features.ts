@@ -38,6 +38,7 @@ const featureNames = {
   'release-0.7': ['release-0.7'],
   'release-0.8': ['release-0.8'],
   'release-0.9': ['release-0.9'],
+  'release-0.10': ['release-0.10'],
 } as const;
 
 /** A release that changed what members log or send. */

@@ -1,2 +1,2 @@
 /** The package version. A test checks that it matches `package.json`. */
-export const version = '0.9.0';
+export const version = '0.10.0-dev';

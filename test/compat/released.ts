@@ -26,6 +26,7 @@ export const releases = [
   'c5ea54b4',
   '01d60b18',
   '5f9d711c',
+  'd325c1ad',
 ] as const;
 export type Release = (typeof releases)[number];
 export const latestRelease = releases.at(-1)!;
