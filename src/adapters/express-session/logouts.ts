@@ -15,7 +15,7 @@ export function mayBeLogout(storedText: string, text: string): boolean {
   );
 }
 
-export function removesValue(before: unknown, after: unknown): boolean {
+function removesValue(before: unknown, after: unknown): boolean {
   if (!before) return false;
   if (!after) return true;
   if (typeof before !== 'object') return false;

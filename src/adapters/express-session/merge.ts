@@ -2,23 +2,8 @@
  * Applies a request's changes to a session that another request has changed. That is safe only if the request
  * read nothing that changed: the result is then the same as if it had run afterwards.
  */
+import type { Versions } from './changes.ts';
 import type { FieldUse } from './field-use.ts';
-
-type Fields = Readonly<Record<string, unknown>>;
-
-/** Three versions of a session, as plain JSON. */
-export interface Versions {
-  /** What the request read, or last saved. */
-  readonly base: Fields;
-  readonly own: Fields;
-  readonly stored: Fields;
-}
-
-export interface Merged {
-  readonly session: Fields;
-  /** The fields that come from the request. */
-  readonly fields: readonly string[];
-}
 
 /** The names of the fields that differ, except `cookie`. */
 export function changedFields(before: object, after: object): string[] {
@@ -34,7 +19,7 @@ export function changedFields(before: object, after: object): string[] {
  *
  * @param use undefined if unknown, and then every field counts as read
  */
-export function merge(versions: Versions, use: FieldUse | undefined): Merged | undefined {
+export function merge(versions: Versions, use: FieldUse | undefined): object | undefined {
   const { base, own, stored } = versions;
   const missed = changedFields(base, stored);
   // An assignment counts even if it changed nothing here, or another login's value would stay beside ours.
@@ -54,5 +39,5 @@ export function merge(versions: Versions, use: FieldUse | undefined): Merged | u
     if (Object.hasOwn(own, name)) merged.set(name, own[name]);
     else merged.delete(name);
   }
-  return { session: Object.fromEntries(merged), fields };
+  return Object.fromEntries(merged);
 }

@@ -2,20 +2,25 @@
  * One session object of a request, from its read through its saves. If another save came in between:
  *
  * 1. If the request read nothing that changed, its changes are merged in.
- * 2. Otherwise, if an exact read would have missed the change too, the later save wins, but undoes no logout.
+ * 2. Otherwise, if an exact read would have missed the change too, the nested values that it changed are applied.
  * 3. Otherwise the save fails, because it would undo a change that was acknowledged before the request.
  */
 
 import { jsonText } from '../../store/values/formats.ts';
 import type { BusySessions } from './busy-sessions.ts';
+import { withChanges } from './changes.ts';
 import { FieldUse, untracked } from './field-use.ts';
 import { changedFields, merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
-import { MissedSaves, overwriting } from './overwriting.ts';
 import { conflict, type Draft, replaceSession } from './replace.ts';
 import type { Found, Seen, SessionMap } from './session-map.ts';
 import { contentsOf } from './stamp.ts';
-import { lifetimeMs, type SessionContent, withCookieOf } from './stored-sessions.ts';
+import {
+  hasOthersCookie,
+  lifetimeMs,
+  type SessionContent,
+  withCookieOf,
+} from './stored-sessions.ts';
 
 export interface SessionHost {
   readonly map: SessionMap<SessionContent>;
@@ -31,8 +36,6 @@ export interface Loaded {
   /** Undefined after an exact read. */
   readonly localRead: LocalRead | undefined;
 }
-
-const cookieSettingsOf = ({ cookie }: SessionContent): string => contentsOf({ cookie });
 
 export class OpenSession {
   readonly id: string;
@@ -54,8 +57,6 @@ export class OpenSession {
   #use: FieldUse | undefined;
   /** A record of the session as this request read or last saved it. Undefined while it is new. */
   #baseText: string | undefined;
-  /** The revision that it was read or created at. */
-  #firstRevision: number | undefined;
   /** Undefined once the request is known to have missed only overlapping changes. */
   #localRead: LocalRead | undefined;
 
@@ -66,7 +67,6 @@ export class OpenSession {
     this.contents = loaded?.contents;
     this.seen = loaded?.seen;
     this.#baseText = loaded?.seen.text;
-    this.#firstRevision = loaded?.seen.revision;
     this.#localRead = loaded?.localRead;
   }
 
@@ -106,15 +106,13 @@ export class OpenSession {
     const text = untracked(this.#object, () => jsonText({ value: this.#object }));
     const own: SessionContent = JSON.parse(text).value;
     const assigned = [...(this.#use?.assigned ?? [])];
-    const missed = new MissedSaves(map);
-    const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored, missed);
+    const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored);
     return this.#write(contents, async (known) => {
       const isNew = this.#baseText === undefined && generation === undefined;
       const seen = isNew
         ? await map.write(id, own, ttlMs)
         : await overlaps.settled(replaceSession(map, { id, known, generation, draftFor }));
       this.#baseText = text;
-      this.#firstRevision ??= seen?.revision;
       for (const name of assigned) this.#use?.assigned.delete(name);
       return seen;
     });
@@ -159,27 +157,23 @@ export class OpenSession {
     own: SessionContent,
     ttlMs: number,
     stored: Found<SessionContent>,
-    missed: MissedSaves,
-  ): Promise<Draft<SessionContent> | undefined> {
+  ): Promise<Draft<SessionContent>> {
     const { overlaps, busy } = this.#host;
-    const base = this.#baseText && JSON.parse(this.#baseText).value;
-    const merged = base && merge({ base, own: { ...own }, stored: { ...stored.value } }, this.#use);
-    if (!merged) {
-      if (base) busy.noteCollision(changedFields(base, { ...stored.value }));
+    if (this.#baseText === undefined)
+      return { session: own, ttlMs, settlesMs: await overlaps.settlesMs() };
+    const { value: base } = JSON.parse(this.#baseText);
+    const versions = { base, own: { ...own }, stored: { ...stored.value } };
+    let merged: SessionContent | undefined = merge(versions, this.#use);
+    if (merged === undefined) {
+      busy.noteCollision(changedFields(base, stored.value));
       await this.#checkWasCurrent(stored);
-      this.hasOthersCookie = false;
-      const before = base && { value: base, revision: this.#firstRevision ?? 0 };
-      const draft = await overwriting(missed, before, stored, { session: own, ttlMs });
-      return draft && { ...draft, settlesMs: await overlaps.settlesMs() };
+      merged = withChanges(versions);
     }
-    const settings = cookieSettingsOf(base);
-    this.hasOthersCookie =
-      cookieSettingsOf(own) === settings && cookieSettingsOf(stored.value) !== settings;
+    this.hasOthersCookie = hasOthersCookie(versions);
     return {
-      session: this.hasOthersCookie ? merged.session : withCookieOf(own)(merged.session),
+      session: this.hasOthersCookie ? merged : withCookieOf(own)(merged),
       ttlMs: this.hasOthersCookie ? lifetimeMs(stored.value, this.#host.ttlMs, stored.seen) : ttlMs,
       settlesMs: await overlaps.settlesMs(),
-      fields: merged.fields,
     };
   }
 

@@ -4,11 +4,12 @@
  */
 import { withoutByteOrderMark } from '../../base/byte-order-mark.ts';
 import { durationMsMax } from '../../base/check-number.ts';
+import { ChurnMap } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { toBytes } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
-import { hasCode } from '../../store/backends/calls/failures.ts';
+import { hasCode, isTransient } from '../../store/backends/calls/failures.ts';
 import { keyText } from '../../store/backends/key-layout.ts';
 import type { Keyspace } from '../../store/keys/keyspace.ts';
 import { writePastQuota } from '../../store/local/past-quota.ts';
@@ -67,6 +68,8 @@ export class SessionMap<Value> extends TtlMap<Value> {
   readonly #texts: Keyspace<string>;
   readonly #prefix: string;
   readonly #call: CallOptions;
+  /** The last call of `inTurn` for each session that has one in flight. */
+  readonly #turns = new ChurnMap<string, Promise<unknown>>();
 
   constructor(store: Store, prefix: string, call: CallOptions) {
     super(store, prefix, call);
@@ -145,6 +148,16 @@ export class SessionMap<Value> extends TtlMap<Value> {
         return writePastQuota(this.#core, at, args, bytes, this.#call);
       });
     return isWritten ? { key, text, revision, endsMs, settlesMs, repliedMs } : undefined;
+  }
+
+  /** Runs after the earlier calls for this key. In an outage they fail together, not one timeout after another. */
+  inTurn<Result>(key: string, run: () => Promise<Result>): Promise<Result> {
+    const afterFailure = (error: unknown) => (isTransient(error) ? Promise.reject(error) : run());
+    const turn = (this.#turns.get(key)?.then(run, afterFailure) ?? run()).finally(() => {
+      if (this.#turns.get(key) === turn) this.#turns.take(key);
+    });
+    this.#turns.set(key, turn);
+    return turn;
   }
 
   leftMs({ endsMs }: Seen): number {

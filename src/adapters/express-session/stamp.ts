@@ -16,6 +16,9 @@ export function contentsOf(session: { readonly cookie?: unknown }): string {
   return jsonText([dataOf(session), lifetime, path, domain, secure, httpOnly, sameSite]);
 }
 
+export const cookieSettingsOf = ({ cookie }: { readonly cookie?: unknown }): string =>
+  contentsOf({ cookie });
+
 /** A rest pattern is slow for the accessors of `FieldUse`. */
 function dataOf(session: object): object {
   const data: Record<string, unknown> = {};

@@ -4,10 +4,11 @@ import { durationMsMax } from '../../base/check-number.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
 import { jsonText } from '../../store/values/formats.ts';
+import { type Versions, withChanges } from './changes.ts';
 import { takeLoaded } from './load-links.ts';
-import { MissedSaves, overwriting } from './overwriting.ts';
-import { replaceSession } from './replace.ts';
-import { type Seen, SessionMap } from './session-map.ts';
+import { type Draft, replaceSession } from './replace.ts';
+import { type Found, type Seen, SessionMap } from './session-map.ts';
+import { cookieSettingsOf } from './stamp.ts';
 
 /** The session fields that the store reads. */
 export interface SessionContent {
@@ -59,13 +60,29 @@ export const withCookieOf =
   (before: SessionContent): SessionContent =>
     cookie === undefined ? before : { ...before, cookie };
 
+/** Whether only another request has changed the cookie's settings, which a save must then keep. */
+export function hasOthersCookie({ base, own, stored }: Versions): boolean {
+  const settings = cookieSettingsOf(base);
+  return cookieSettingsOf(own) === settings && cookieSettingsOf(stored) !== settings;
+}
+
+/** What the changes of an object are measured from. */
+interface Base extends Seen {
+  /** What its latest failed saves may have stored. */
+  readonly doubtful?: readonly SessionContent[];
+}
+
+const doubtfulMax = 8;
+
 export class StoredSessions implements Sessions {
   readonly map: SessionMap<SessionContent>;
   readonly #ttlMs: number;
   /** What each request last read or wrote, so that its touch needs no read. */
   readonly #seen = new WeakMap<SessionContent, Seen | undefined>();
-  /** The record that each object was loaded from or saved as. What it has lost since was ended. */
-  readonly #bases = new WeakMap<SessionContent, Seen>();
+  /** The record that each object was loaded from or saved as. */
+  readonly #bases = new WeakMap<SessionContent, Base>();
+  /** Each object's save in flight. The next one starts from its result. */
+  readonly #saving = new WeakMap<SessionContent, Promise<void>>();
 
   constructor(store: Store, { prefix, ttlMs, call }: SessionSettings) {
     this.map = new SessionMap(store, prefix, call);
@@ -87,25 +104,64 @@ export class StoredSessions implements Sessions {
     if (loaded !== undefined && !this.#bases.has(session)) this.adopt(loaded, session);
     const ttlMs = lifetimeMs(session, this.#ttlMs, this.#seen.get(session));
     this.#seen.delete(session);
+    // The application may change its object while the save waits.
+    const own = { session: JSON.parse(jsonText({ value: session })).value, ttlMs };
+    const start = () => this.#save(id, session, own, generation);
+    const saving = this.#saving.get(session)?.then(start, start) ?? start();
+    this.#saving.set(session, saving);
+    try {
+      await saving;
+    } catch (error) {
+      const base = this.#bases.get(session);
+      if (base?.key === id) {
+        const doubtful = [...(base.doubtful ?? []), own.session].slice(-doubtfulMax);
+        this.#bases.set(session, { ...base, doubtful });
+      }
+      throw error;
+    } finally {
+      if (this.#saving.get(session) === saving) this.#saving.delete(session);
+    }
+  }
+
+  async #save(
+    id: string,
+    session: SessionContent,
+    own: Draft<SessionContent>,
+    generation: string | undefined,
+  ): Promise<void> {
     const known = this.#bases.get(session);
     const base = known?.key === id ? known : undefined;
     if (generation === undefined) {
-      const written = await this.map.write(id, session, ttlMs, { replaces: base?.revision });
+      const written = await this.map.write(id, own.session, own.ttlMs, {
+        replaces: base?.revision,
+      });
       if (written !== undefined) return this.#remember(session, written);
-      if (base === undefined || ttlMs <= 0) return;
+      if (base === undefined || own.ttlMs <= 0) return;
     }
-    // An overlapping save may have been a logout that only cleared a field.
-    const before = base && { value: JSON.parse(base.text).value, revision: base.revision };
-    const own: SessionContent = JSON.parse(jsonText(session));
-    const missed = new MissedSaves(this.map);
     const written = await replaceSession(this.map, {
       id,
       generation,
-      draftFor: (stored) => overwriting(missed, before, stored, { session: own, ttlMs }),
+      draftFor: (stored) => (base === undefined ? own : this.#changed(stored, base, own)),
     });
-    // The old revision stays, because the object may still hold values that the record has lost.
+    // The old revision stays, because the object lacks what other requests have saved.
     const next = base ?? written;
-    if (next !== undefined) this.#bases.set(session, { ...next, text: jsonText({ value: own }) });
+    if (next !== undefined)
+      this.#bases.set(session, { ...next, text: jsonText({ value: own.session }), doubtful: [] });
+  }
+
+  #changed(
+    stored: Found<SessionContent>,
+    { text, doubtful = [] }: Base,
+    { session: own, ttlMs }: Draft<SessionContent>,
+  ): Draft<SessionContent> {
+    const versions = { base: JSON.parse(text).value, own: { ...own }, stored: { ...stored.value } };
+    let session = withChanges(versions);
+    // Taking back a change whose save has failed is a change too.
+    for (const base of doubtful)
+      session = withChanges({ ...versions, base: { ...base }, stored: session });
+    return ttlMs > 0 && hasOthersCookie(versions)
+      ? { session, ttlMs: lifetimeMs(stored.value, this.#ttlMs, stored.seen) }
+      : { session: withCookieOf(own)(session), ttlMs };
   }
 
   touch(id: string, session: SessionContent): Promise<void> {

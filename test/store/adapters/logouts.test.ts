@@ -1,4 +1,4 @@
-/** A request that outlasts a logout must not bring the session back. */
+/** Overlapping saves keep each other's changes, and none brings a session back after a logout. */
 import { promisify } from 'node:util';
 import session from 'express-session';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -97,7 +97,7 @@ it('a save that changes nothing does not bring back the previous user', async ()
 });
 
 it.each([undefined, 'id'])(
-  "Fastify's copy does not replace the next user (generation %s)",
+  "Fastify's copy saves its change, and keeps the next user (generation %s)",
   async (generation) => {
     const t = await loggedIn();
     const sessions = Object(sessionStore({ Store: class {} }, t.store));
@@ -105,68 +105,111 @@ it.each([undefined, 'id'])(
       sessions.get('id', (_: unknown, found: object) => resolve({ ...found })),
     );
     for (const user of [null, 'bob']) await t.set('id', Object.assign(await t.load(), { user }));
-    const expected = await t.get('id');
     for (const page of [1, 2]) {
       await promisify(sessions.compareAndSet)('id', generation, Object.assign(slow, { page }));
-      expect(await t.get('id')).toEqual(expected);
+      expect(await t.get('id')).toMatchObject({ user: 'bob', page });
     }
   },
 );
 
 it.each<[string, unknown[], unknown, unknown]>([
+  ['leaves a counter alone', [2, 0, 1], 2, 1],
+  ['leaves a role alone', ['admin', 'user'], 'admin', 'user'],
+  ['sets a new code after the old one was used', [1, undefined], 2, 2],
   ['shows a message', ['saved', null, 'sent'], null, null],
-  ['shows a list of messages', [['saved'], [], ['sent']], [], []],
-  ['ignores a list of messages', [{ info: ['a'] }, {}, { info: ['b'] }], { info: ['a'] }, {}],
-  ['adds to a cart', [['a'], [], ['b']], ['a', 'c'], ['a', 'c']],
-  ['removes from a cart', [['a', 'b'], [], ['c']], ['a'], ['a']],
-])('a request that %s is saved after a refill', async (_, [first, ...later], own, expected) => {
+  ['adds to a list', [['a'], [], ['b']], ['a', 'c'], ['a', 'c']],
+  ['adds a message', [{ info: ['a'] }, {}], { info: ['a', 'b'] }, { info: ['a', 'b'] }],
+  [
+    'changes a sibling',
+    [{ a: { b: 1 } }, { a: { b: 2 } }],
+    { a: { b: 1, c: 3 } },
+    { a: { b: 2, c: 3 } },
+  ],
+  [
+    'deletes a sibling',
+    [
+      { a: 1, b: 1 },
+      { a: 1, b: 2 },
+    ],
+    { b: 1 },
+    { b: 2 },
+  ],
+  ['creates the same object', [undefined, { a: 1 }], { b: 2 }, { a: 1, b: 2 }],
+  ['changes a deleted object', [{ id: 1 }, undefined], { id: 1, seen: 2 }, undefined],
+  [
+    'changes an object that is null',
+    [{ a: { id: 1 } }, { a: null }],
+    { a: { id: 2 } },
+    { a: null },
+  ],
+  [
+    'sets __proto__',
+    [{}, { a: 1 }],
+    JSON.parse('{"__proto__":1}'),
+    JSON.parse('{"a":1,"__proto__":1}'),
+  ],
+])('a slow request that %s saves only its changes', async (_, [first, ...later], own, expected) => {
   const t = await loggedIn();
   await t.set('id', Object.assign(t.first, { field: first }));
   const slow = await t.load();
   for (const field of later) await t.set('id', Object.assign(await t.load(), { field }));
+  const history = vi.spyOn(SessionMap.prototype, 'readPrevious');
+  onTestFinished(() => history.mockRestore());
   await t.set('id', Object.assign(slow, { field: own, order: 7 }));
   expect({ ...(await t.get('id')), cookie: undefined }).toEqual({
     user: 'ada',
     field: expected,
     order: 7,
   });
+  expect(history).not.toHaveBeenCalled();
 });
 
-it('without the history, a save brings no replaced value back', async () => {
+it('300 overlapping saves into one object are all kept', async () => {
   const t = await loggedIn();
-  const [slow, login] = [await t.load(), await t.load()];
-  await t.set('id', Object.assign(await t.load(), { user: 'bob' }));
-  const spy = vi.spyOn(SessionMap.prototype, 'readPrevious').mockResolvedValue(undefined);
-  onTestFinished(() => spy.mockRestore());
+  const all = await Promise.all(Array.from({ length: 300 }, t.load));
+  await Promise.all(
+    all.map((each, at) => t.set('id', Object.assign(each, { files: { [at]: 1 } }))),
+  );
+  expect(Object.keys(Object(await t.get('id')).files)).toHaveLength(300);
+});
+
+it('a slow save keeps the lifetime that another request chose', async () => {
+  const t = await loggedIn();
+  const [slow, quick] = [await t.load(), await t.load()];
+  quick.cookie.maxAge = 60_000;
+  await t.set('id', quick);
   await t.set('id', Object.assign(slow, { page: 1 }));
-  expect(await t.get('id')).toMatchObject({ user: 'bob' });
-  await t.set('id', Object.assign(login, { user: 'eve' }));
-  expect(await t.get('id')).toMatchObject({ user: 'eve' });
+  expect(await t.get('id')).toMatchObject({ page: 1 });
+  await t.store.advance(61_000);
+  expect(await t.get('id')).toBeNull();
 });
 
-it.each([
-  ['stays logged in', ['ada'], 'ada'],
-  ['has logged out for the next', [null, 'bob'], null],
-])('a slow save catches up with a busy session whose user %s', async (_, users, expected) => {
+it('an object that was not loaded overwrites the session', async () => {
   const t = await loggedIn();
-  let views = 1;
-  const save = async (fields = {}) =>
-    t.set('id', Object.assign(await t.load(), { views: ++views }, fields));
-  await save({ flash: 'saved' });
-  const slow = await t.load();
-  for (const user of users) await save({ user });
-  while (views < 100) await save();
-  const { readPrevious } = SessionMap.prototype;
-  let reads = 0;
-  const spy = vi.spyOn(SessionMap.prototype, 'readPrevious');
+  await t.set('id', Object.assign({ cookie: t.first.cookie }, { page: 1 }));
+  expect(await t.get('id')).not.toHaveProperty('user');
+});
+
+it('a change is taken back while its save is in flight', async () => {
+  const t = await loggedIn();
+  const data = await t.load();
+  await Promise.all(['bob', 'ada'].map((user) => t.set('id', Object.assign(data, { user }))));
+  expect(await t.get('id')).toMatchObject({ user: 'ada' });
+});
+
+it('a change is taken back after the reply to its save was lost', async () => {
+  const t = await loggedIn();
+  const data = await t.load();
+  const { write } = SessionMap.prototype;
+  const spy = vi.spyOn(SessionMap.prototype, 'write');
   onTestFinished(() => spy.mockRestore());
-  spy.mockImplementation(async function (this: SessionMap<unknown>, seen) {
-    if (++reads % 10 === 0) await save();
-    return readPrevious.call(this, seen);
+  spy.mockImplementationOnce(async function (this: SessionMap<unknown>, ...args) {
+    await write.apply(this, args);
+    throw new Error('lost');
   });
-  await t.set('id', Object.assign(slow, { flash: null }));
-  expect(await t.get('id')).toMatchObject({ user: expected, flash: null });
-  expect(reads).toBeLessThan(200);
+  await expect(t.set('id', Object.assign(data, { user: 'bob' }))).rejects.toThrow('lost');
+  await t.set('id', Object.assign(data, { user: 'ada' }));
+  expect(await t.get('id')).toMatchObject({ user: 'ada' });
 });
 
 it.each([

@@ -180,19 +180,13 @@ async function sendOverlapping(flow: Flow, sites: Sites): Promise<void> {
   const loaded = (await sites.memory.data())!;
   const expected = { result: await overlap(sites.memory), data: (await sites.memory.data())! };
   const second = expected.data;
-  const restored = Object.keys(loaded).filter(
-    (name) => loaded[name] && !first![name] && name in expected.data,
+  const changed = ['a', 'b', 'list'].filter(
+    (name) => !isDeepStrictEqual(loaded[name], second[name]),
   );
-  if (restored.length > 0) {
-    flow.differs('Cleared fields stay cleared');
-    expected.data = JSON.parse(
-      JSON.stringify({
-        ...expected.data,
-        ...Object.fromEntries(restored.map((name) => [name, first![name]])),
-      }),
-    );
-    await sites.memory.setData(expected.data);
-  }
+  const changes = Object.fromEntries(changed.map((name) => [name, second[name]]));
+  expected.data = JSON.parse(JSON.stringify({ ...first, ...changes }));
+  if (!isDeepStrictEqual(expected.data, second)) flow.differs('Saves are merged');
+  await sites.memory.setData(expected.data);
   expect({ result: await overlap(sites.exact), data: await sites.exact.data() }).toEqual(expected);
   expect(await overlap(sites.local)).toEqual(expected.result);
   const data = await sites.local.data();

@@ -199,6 +199,16 @@ it("a save is not acknowledged early if the store's time has gone back", async (
   await expect.poll(() => site.errors).toEqual(['timeout']);
 });
 
+it('overlapping saves into one object are all kept', async () => {
+  const site = await loggedIn();
+  await site.send(1, assign({ files: {} }));
+  const requests = numbers(12).map((at) =>
+    begin(site, at % 2, (data) => Reflect.set(Object(data.files), at, true)),
+  );
+  await Promise.all((await Promise.all(requests)).map((finish) => finish()));
+  expect(Object.keys(Object((await site.data())!.files))).toHaveLength(12);
+});
+
 it('overlapping saves of different fields are all kept', async () => {
   const site = await loggedIn();
   const requests = numbers(12).map((at) => begin(site, at % 2, assign({ [at]: true })));
