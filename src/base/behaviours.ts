@@ -99,7 +99,7 @@ const behaviours = {
     'running-steps',
     'strict-groups',
   ],
-  'release-0.10': [],
+  'release-0.10': ['backup-marks', 'deterministic-globals'],
 } as const satisfies Partial<Record<Release, readonly string[]>>;
 
 /** A command, rule, message or format that members use only once its release is active. */

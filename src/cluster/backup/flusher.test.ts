@@ -66,13 +66,23 @@ test('a response says why the upload fails', async (rig) => {
   expect(await rig.timed(answering)).toBe(0);
 });
 
-test('requests that can wait share a run every 500 ms, and delay no other request', async (rig) => {
-  const { flusher, flush } = flushing(rig);
-  flush.mockImplementation(() => rig.pass(50).then(() => []));
-  expect(await rig.timed(flusher.answer(undefined, true))).toBe(50);
-  const waiting = [1, 2].map(() => rig.timed(flusher.answer(undefined, true)));
-  expect([await Promise.all(waiting), flush.mock.calls.length]).toEqual([[500, 500], 2]);
-  expect(await rig.timed(flusher.answer(undefined))).toBe(50);
+test('requests that can wait get 100,000 runs at once, then two a second, and delay no other', async (rig) => {
+  const { fake } = flushing(rig);
+  // Spies would keep every call.
+  let runs = 0;
+  const archiver = { flush: async () => void runs++ } as unknown as Archiver;
+  fake.control.awaitWrites = async () => {};
+  const paced = new Flusher(rig.ports, fake.control, () => archiver);
+  const fromMs = rig.elapsedMs;
+  while (runs < 100_000) await paced.answer(undefined, true);
+  expect(rig.elapsedMs).toBe(fromMs);
+  const waiting = [1, 2].map(() => rig.timed(paced.answer(undefined, true)));
+  expect([await Promise.all(waiting), runs]).toEqual([[500, 500], 100_001]);
+  expect(await rig.timed(paced.answer(undefined))).toBe(0);
+  await rig.pass(1_000);
+  const times = [];
+  for (const _ of [1, 2, 3]) times.push(await rig.timed(paced.answer(undefined, true)));
+  expect(times).toEqual([0, 0, 500]);
 });
 
 test('a member that has stepped in logs that it cannot ask the coordinator, and uploads', async (rig) => {

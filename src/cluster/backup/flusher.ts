@@ -17,8 +17,12 @@ const responseMsMax = 700;
 /** Bounds how long an upload is retried for callers that may have given up. */
 const runMsMax = 30_000;
 const retryMs = 100;
-/** A request that can wait starts a run only this long after the previous one began, so that more share it. */
+/**
+ * Each upload costs money, so the runs for requests that can wait are this far apart on average. A token
+ * bucket lets a long chain of jobs go at the bucket's own speed.
+ */
 const sharedRunEveryMs = 500;
+const sharedRunBurst = 100_000;
 /** Joins this member's ticket and the coordinator's. */
 const ticketSeparator = ' ';
 
@@ -31,7 +35,8 @@ export class Flusher {
   /** Tells this member's tickets from those of others. */
   readonly #prefix: string;
   #started = 0;
-  #startedMs = Number.NEGATIVE_INFINITY;
+  /** When the token bucket is full again. */
+  #refilledMs = Number.NEGATIVE_INFINITY;
   #completed = 0;
   /** Fires when the run in progress ends. */
   #running: CancelController | undefined;
@@ -78,8 +83,10 @@ export class Flusher {
         const failure = this.#archiver()?.failure ?? this.#failure;
         return { ticket: this.#prefix + needed, failure: failure ? messageOf(failure) : undefined };
       }
-      const dueMs = this.#startedMs + (canWait ? sharedRunEveryMs : 0);
-      if (member.nowMs() >= dueMs) this.#running ??= this.#start();
+      const dueMs = canWait
+        ? this.#refilledMs - (sharedRunBurst - 1) * sharedRunEveryMs
+        : -Infinity;
+      if (member.nowMs() >= dueMs) this.#running ??= this.#start(canWait);
       const wakeMs = this.#running === undefined ? Math.min(dueMs, untilMs) : untilMs;
       await sleep(this.#ports.clock, wakeMs - member.nowMs(), [this.#running ?? member.stopped]);
     }
@@ -109,9 +116,10 @@ export class Flusher {
     return other === undefined ? own : { ...own, ticket: own.ticket + ticketSeparator + other };
   }
 
-  #start(): CancelController {
+  #start(takesToken: boolean | undefined): CancelController {
     const ended = new CancelController();
-    this.#startedMs = this.#member.nowMs();
+    if (takesToken)
+      this.#refilledMs = Math.max(this.#refilledMs, this.#member.nowMs()) + sharedRunEveryMs;
     void this.#run(++this.#started).then(() => {
       this.#running = undefined;
       ended.fire(undefined);

@@ -31,6 +31,7 @@ import { reportLostClaim } from '../queue/lost-claims.ts';
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
 import { deferRun, whenLaneReady } from '../queue/newer-code.ts';
 import { pushItem } from '../queue/push-item.ts';
+import { whenReady, whenRegularReady, whenStartable } from '../queue/ready-polls.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import { rescheduleItem } from '../queue/reschedule.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
@@ -45,8 +46,6 @@ import {
   onLostScanTimer,
   releaseItem,
   reportProgress,
-  whenReady,
-  whenRegularReady,
 } from '../queue/work.ts';
 import { type TimerKind, timerKinds } from '../records/timers.ts';
 import { followTopic, lastOffset, onTopicTimer, publish, readTopic } from '../topic.ts';
@@ -83,7 +82,15 @@ const rules: readonly (readonly AnyRule[])[] = [
   [acquireLock, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, extendClaim, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem, rescheduleItem],
-  [purgeItems, subscribeHook, trimNotices, awaitItems, stopAwaiting, whenRegularReady],
+  [
+    purgeItems,
+    subscribeHook,
+    trimNotices,
+    awaitItems,
+    stopAwaiting,
+    whenRegularReady,
+    whenStartable,
+  ],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],

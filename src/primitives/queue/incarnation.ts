@@ -9,6 +9,11 @@ const generatedId = /^\d{15}-[0-9a-z.]{1,80}$/;
 
 export const isGeneratedId = (id: string): boolean => generatedId.test(id);
 
+const derivedForm = /^\d{15}-[0-9a-f]{24}/;
+
+/** Whether an id or incarnation derives from the work that pushed it. Other generated ones are shorter. */
+export const isDerived = (incarnation: string): boolean => derivedForm.test(incarnation);
+
 export function newIncarnation(pushedMs: number, sequence: number): string {
   return placeAt(pushedMs, sequence.toString(36));
 }

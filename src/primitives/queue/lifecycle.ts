@@ -89,6 +89,8 @@ export interface GrantDetails extends Readonly<Traits> {
   /** The cluster times of the log entries that pushed and claimed it. */
   readonly pushedMs?: number | undefined;
   readonly startedMs?: number | undefined;
+  /** It need not wait for the bucket after the claim. */
+  readonly mayStart?: true | undefined;
   readonly attempt: number;
   readonly attemptsMax?: number | undefined;
   /** The index of the attached payload. */
@@ -111,6 +113,10 @@ export const isolations = {
   /** The item also never overlaps with isolated items of other queues in the same process. */
   process: 2,
 } as const;
+
+/** Stands for the pushes before a cluster time, and those at that time up to a sequence number of their queue. */
+const backupMarkShape = is.object({ timeMs: is.count, sequence: is.count });
+export type BackupMark = is.Infer<typeof backupMarkShape>;
 
 export const claimShape = is.object({
   queue: is.name,
@@ -137,6 +143,8 @@ export const claimShape = is.object({
   graceMs: is.optional(is.duration),
   /** The key layout skips items that were due before this time. */
   fromMs: is.optional(is.count),
+  /** What the worker knows to be in the bucket. Without it, no item waits. See `backup-marks.ts`. */
+  backedUp: is.optional(backupMarkShape),
 });
 export type ClaimRequest = is.Infer<typeof claimShape>;
 

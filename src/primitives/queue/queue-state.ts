@@ -10,7 +10,7 @@ import * as is from '../shape.ts';
 import type { StepRef } from '../workflow/step-record.ts';
 import { storedError, storedTrace } from './item-texts.ts';
 import { type Traits, traitsOf } from './item-traits.ts';
-import type { Item, ItemState, RetryPolicy } from './lifecycle.ts';
+import type { BackupMark, Item, ItemState, RetryPolicy } from './lifecycle.ts';
 
 const retentionShape = is.object({ count: is.count, ageMs: is.duration, bytes: is.count });
 export type Retention = is.Infer<typeof retentionShape>;
@@ -90,6 +90,9 @@ export interface QueueState {
   /** How many ids `kept-ids.ts` keeps, and how many it ever freed early, for lack of space. */
   keptIds?: number | undefined;
   freedIds?: number;
+  /** The pushes that are known to be in the bucket, and how many items have `awaitsBackup`. */
+  backedUp?: BackupMark;
+  awaitingBackup?: number | undefined;
 }
 
 export interface Lane {
@@ -240,6 +243,10 @@ export interface RecordItem extends Item {
   cuts?: number;
   /** It waits in the lane of its version, because a worker was too old for it. */
   isSetAside?: boolean | undefined;
+  /** It is `waiting`, but held back until its push is in the bucket. See `backup-marks.ts`. */
+  awaitsBackup?: boolean | undefined;
+  /** Set only if the id looks like a derived one. */
+  hasChosenId?: true;
   /** Since when workers have put it back, because their code lacks a patch that it took. */
   deferredMs?: number | undefined;
   /** The latest claim that ended with its session. */

@@ -15,6 +15,7 @@ import { onItemRemoved } from '../workflow/child-links.ts';
 import { deleteStarter } from '../workflow/inbox.ts';
 import { deleteJournal } from '../workflow/journal.ts';
 import { deleteStepKeys } from '../workflow/step-keys.ts';
+import { countHeld } from './backup-marks.ts';
 import {
   addClaim,
   isCurrent,
@@ -24,7 +25,7 @@ import {
   takeUntimed,
 } from './claims.ts';
 import { finishItem } from './finishing.ts';
-import { newIncarnation } from './incarnation.ts';
+import { isDerived, newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
 import { freeId } from './kept-ids.ts';
@@ -225,6 +226,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (delayMs > 0) item.state = 'delayed';
     if ((push.chosen || item.generation) && this.view.has('incarnations'))
       item.incarnation ??= newIncarnation(item.pushedMs, item.sequence);
+    if (push.chosen && isDerived(push.id) && this.view.has('backup-marks')) item.hasChosenId = true;
     this.#tables.waiting.add(item, body, true);
     this.#tables.waiting.noteBacklog(item, queue.counts[item.state]);
     this.#enter(queue, item, delayMs > 0 ? delayMs : undefined);
@@ -472,6 +474,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       item.isSuspect = true;
     if (!isFresh(item)) this.#index(state, item.isSpared).add(entryOf(item));
     if (item.isSpared) countSpared(queue, item, 1);
+    if (item.awaitsBackup) countHeld(this, queue, item, 1);
     this.#order.count(queue, item, 1);
     this.#order.refresh(queue, item.group);
     if (timeoutMs !== undefined || item.timerMs !== undefined) setTimer(this, item, timeoutMs);
@@ -485,6 +488,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#order.count(queue, item, -1);
     if (item.isSuspect) item.isSuspect = undefined;
     if (item.isSetAside) item.isSetAside = undefined;
+    if (item.awaitsBackup) {
+      countHeld(this, queue, item, -1);
+      item.awaitsBackup = undefined;
+    }
     if (item.isSpared) {
       countSpared(queue, item, -1);
       item.isSpared = undefined;

@@ -42,6 +42,8 @@ const groupedLeafKeysMax = 16;
 const noPriority = sortable(priorityMax);
 /** No sortable number starts with it. */
 const rankMark = '~';
+/** Ends the entry of an item that awaits its backup, and so blocks its group. No id has it. */
+const heldMark = '/';
 const skippedSuspectsMax = 64;
 
 /**
@@ -56,7 +58,8 @@ export function isFresh(item: RecordItem): boolean {
     group === undefined &&
     !priority &&
     !item.isSuspect &&
-    !item.isSetAside
+    !item.isSetAside &&
+    !item.awaitsBackup
   );
 }
 
@@ -191,7 +194,8 @@ export class StartOrder {
       const place = sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
       this.#lanes.count(name, this.#edit(queue, name), item.version!, place, change);
     } else if (state === 'waiting') {
-      const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}`;
+      if (item.awaitsBackup && item.group === undefined) return;
+      const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}${item.awaitsBackup ? heldMark : ''}`;
       const isScattered = name !== '' && this.#view.has('small-group-pages');
       if (change === 1) this.#ready.add(entry, isScattered ? groupedLeafKeysMax : undefined);
       else this.#ready.delete(entry);
@@ -225,7 +229,8 @@ export class StartOrder {
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
     const reserved = group.suspects ? 1 : 0;
     const used = group.running + reserved + (limit === 1 ? group.retrying : 0);
-    const hasRoom = limit === undefined || used < limit;
+    const isHeld = queue.awaitingBackup !== undefined && this.#firstReady(name)?.endsWith(heldMark);
+    const hasRoom = !isHeld && (limit === undefined || used < limit);
     if (group.lanes !== undefined) {
       this.#lanes.refresh(name, group, hasRoom);
       this.#noteRetrying(name, group);

@@ -7,6 +7,7 @@ import * as is from '../shape.ts';
 import { type NativeView, rule, type View } from '../view.ts';
 import { deadlineShape, markDeadlines } from '../workflow/deadlines.ts';
 import { editJournal, failureSizeMax, type Journal } from '../workflow/journal.ts';
+import { holdBack, movesMax, needsUpload, releaseHeld, wantedMark } from './backup-marks.ts';
 import {
   forgetWorker,
   isLost,
@@ -16,6 +17,7 @@ import {
   queuesOf,
   wasCancelled,
 } from './claims.ts';
+import { isDerived } from './incarnation.ts';
 import {
   checkLength,
   diagnosticLengthMax,
@@ -26,6 +28,7 @@ import {
 import { traitsOf } from './item-traits.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
+  type BackupMark,
   type ClaimRef,
   type ClaimRequest,
   claimRefShape,
@@ -84,6 +87,10 @@ export interface Claimed extends Outlook {
   cancelled?: number;
   /** How many items this worker was too old for, and the last of them. */
   setAside?: { readonly count: number; readonly id: ByteString; readonly version: number };
+  /** How many items this claim has held back until they are in the bucket. */
+  held?: number;
+  /** Set while any are held back: the `backedUp` that releases them, after an upload. */
+  wanted?: BackupMark;
 }
 
 /** A claim takes one item of any size, or several up to this size. */
@@ -94,7 +101,8 @@ export const claimItems = rule({
   name: 'claim',
   since: 'always',
   args: claimShape,
-  needs({ policy, takesTurns, longRunning, graceMs }) {
+  needs({ policy, takesTurns, longRunning, graceMs, backedUp }) {
+    if (backedUp !== undefined) return 'backup-marks';
     const ofPolicy = featureOfPolicy(policy);
     if (ofPolicy !== undefined) return ofPolicy;
     if ((longRunning ?? graceMs) !== undefined) return 'graceful-claims';
@@ -108,6 +116,10 @@ export const claimItems = rule({
     if (layout instanceof RecordLayout && request.policy.version)
       noteVersion(layout, request.policy.version);
     const claimed: Claimed = { grants: [], failed: [], isolation: isolations.none, drained: false };
+    const { backedUp } = request;
+    const isReleased = !(layout instanceof RecordLayout) || releaseHeld(layout, backedUp);
+    // The rest may come first. Without a mark, another worker could hold them back again and again.
+    if (!isReleased && backedUp !== undefined) return claimed;
     for (let taken = 0, bytes = 0, room = request.max; taken < request.max; taken++) {
       const { item, terms } = nextFor(layout, request, claimed);
       if (item === undefined) break;
@@ -146,10 +158,12 @@ export const claimItems = rule({
       claimed.firstDueMs = layout.firstDueMs;
       claimed.nextDueMs = layout.nextDueMs;
     }
+    const wanted = backedUp && layout instanceof RecordLayout && wantedMark(layout);
+    if (wanted) claimed.wanted = wanted;
     return claimed;
   },
   /** Read payloads from the state only now, so that the result saved for retries stays small. */
-  respond(view, { queue }, claimed): Claimed {
+  respond(view, { queue, backedUp }, claimed): Claimed {
     const layout = RecordLayout.of(view, queue);
     const grants = claimed.grants.map(({ id, token }): Grant => {
       const item = layout.claimed({ id, token });
@@ -174,6 +188,7 @@ export const claimItems = rule({
           hasStepKeys: item.hasStepKeys,
           pushedMs: item.pushedMs,
           startedMs: item.startedMs,
+          mayStart: (backedUp && isDerived(id) && !needsUpload(layout.state, item)) || undefined,
           ...traitsOf(item),
         },
       };
@@ -182,7 +197,7 @@ export const claimItems = rule({
   },
 });
 
-/** The next item that the worker's code can run. Those before it are set aside, a limited number per claim. */
+/** The next item that the worker may run. Those before it are held back or set aside, a limited number per claim. */
 function nextFor(
   layout: QueueLayout,
   request: ClaimRequest,
@@ -194,8 +209,14 @@ function nextFor(
         ? chooseItem(layout, request, claimed, claimed.grants.length === 0)
         : { item: layout.next(request) };
     claimed.drained = choice.item === undefined;
-    if (!isTooNew(choice.item, request.policy) || !(layout instanceof RecordLayout)) return choice;
+    if (choice.item === undefined || !(layout instanceof RecordLayout)) return choice;
     const item = choice.item as RecordItem;
+    if (request.backedUp !== undefined && holdBack(layout, item)) {
+      claimed.held = (claimed.held ?? 0) + 1;
+      if (claimed.held >= movesMax || layout.view.isOverBudget) return { item: undefined };
+      continue;
+    }
+    if (!isTooNew(item, request.policy)) return choice;
     const count = (claimed.setAside?.count ?? 0) + 1;
     if (setAside(layout, item)) claimed.setAside = { count, id: item.id, version: item.version! };
     else claimed.failed.push({ id: item.id, error: item.error, isTooNew: true });
@@ -337,36 +358,6 @@ export const extendClaim = rule({
     claim.heldUntilMs = Math.max(claim.heldUntilMs ?? 0, view.nowMs + durationMs);
     return null;
   },
-});
-
-/** The long poll of idle workers. Only one is woken at a time, so they do not race for an item. */
-export const whenReady = rule({
-  name: 'queue-ready',
-  since: 'always',
-  query: true,
-  args: is.name,
-  channel: (queue) => `ready/${queue}`,
-  wakesOne: true,
-  run(view, queue): true | null {
-    const layout = openNativeQueue(view, 'read', queue, 'long polls');
-    const suspect = layout.firstSuspect(true);
-    return (suspect && layout.mayStart(suspect)) || layout.nextRegular() ? true : null;
-  },
-});
-
-/**
- * Like {@link whenReady}, but ignores suspects (items retried after a crash), for a worker that may
- * not run one now.
- */
-export const whenRegularReady = rule({
-  ...whenReady,
-  name: 'queue-regular-ready',
-  // Wake all waiters. If only one woke and it was this kind, nobody would take a crash-interrupted
-  // item.
-  wakesOne: false,
-  since: 'crash-isolation',
-  run: (view, queue): true | null =>
-    openNativeQueue(view, 'read', queue, 'long polls').nextRegular() === undefined ? null : true,
 });
 
 /** @throws QuorateError `lock-lost` */

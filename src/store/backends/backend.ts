@@ -300,7 +300,7 @@ export abstract class Backend {
   /**
    * Resolves once every acknowledged write is in the bucket; to false if there is no bucket.
    * It has no default, because a backend that forgot to relay it would confirm writes that are in no bucket.
-   * @param canWait whether it may wait half a second, to share an upload
+   * @param canWait whether it may wait up to half a second once the budget of such uploads is spent
    */
   abstract flush(limits: AttemptLimits, canWait: boolean): Promise<boolean>;
 

@@ -6,12 +6,11 @@
 
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Changes } from '../../primitives/changes.ts';
-import { incarnationOf } from '../../primitives/queue/incarnation.ts';
+import { incarnationOf, isDerived } from '../../primitives/queue/incarnation.ts';
 import { itemOutcomes } from '../../primitives/queue/inspect.ts';
 import { reportProgress } from '../../primitives/queue/work.ts';
 import { Flushes } from '../runtime/flush.ts';
 import { perStore } from '../runtime/per-store.ts';
-import { isDerived } from '../writes/derived-ids.ts';
 import type { HeldItem } from './held-item.ts';
 
 /** An upload covers the pushes before this cluster time. */

@@ -8,8 +8,9 @@ import { wireDuration } from '../../base/check-number.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { isolations } from '../../primitives/queue/lifecycle.ts';
 import { reportLostClaim } from '../../primitives/queue/lost-claims.ts';
+import { whenRegularReady } from '../../primitives/queue/ready-polls.ts';
 import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
-import { type Claimed, claimItems, whenRegularReady } from '../../primitives/queue/work.ts';
+import { type Claimed, claimItems } from '../../primitives/queue/work.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
@@ -17,6 +18,7 @@ import { handlerContext } from '../runtime/handler-context.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
 import { awaitedQueuesOf } from './awaited-queues.ts';
+import { BackupWait } from './backup-wait.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { claimSlotsOf } from './claim-slots.ts';
 import type { LiveConcurrency } from './concurrency.ts';
@@ -57,6 +59,7 @@ export class Worker implements AttemptOwner {
   readonly #cancels: CancelWatch;
   readonly #longAttempts: LongAttempts;
   readonly #scan: KeyScan;
+  readonly #backups: BackupWait;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   readonly #handlers = new Set<ItemAttempt>();
   /** How strictly the running item must run alone, because it may have caused a crash. */
@@ -89,6 +92,10 @@ export class Worker implements AttemptOwner {
     this.#longAttempts = new LongAttempts(context, this.#attempts);
     this.slowSteps = new SlowSteps(context, this.#attempts);
     this.#scan = new KeyScan(context, quit);
+    this.#backups = new BackupWait(context, quit, () => {
+      this.#poll?.fire(undefined);
+      this.#changed();
+    });
   }
 
   get quit(): CancelController {
@@ -198,6 +205,7 @@ export class Worker implements AttemptOwner {
     }
     const { grants, isolation, drained, suspects, heldBack } = reply.value;
     this.#needed = grants.length === 0 ? (suspects ?? isolation) : isolations.none;
+    if (this.#backups.hasNews) return;
     if (suspects !== undefined && drained) {
       const offersMore = offered < this.#needed && this.#needed <= this.#offer();
       if (!offersMore) await this.#nextTurn(heldBack === true);
@@ -214,7 +222,7 @@ export class Worker implements AttemptOwner {
     const unlisten = whenFired([this.#quit], (reason) => ended.fire(reason));
     this.#poll = ended;
     try {
-      await untilReady(this.context, ended);
+      await untilReady(this.context, ended, this.#backups.isPending);
     } catch (error) {
       if (!ended.aborted) throw error;
     } finally {
@@ -270,11 +278,13 @@ export class Worker implements AttemptOwner {
       graceMs:
         isNative && (workflow || policy.crashes) ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
+      backedUp: this.#backups.markFor(session),
     };
     const limits = { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY };
     try {
       const reply = await core.executor.run(claimItems, args, limits);
       this.#scan.observe(reply);
+      this.#backups.observe(reply.value, session);
       if (reply.value.grants.length > 0 && core.claimFlushes.mayBeNeeded(reply.revision))
         await core.claimFlushes.flush(reply.revision, [session.lost, this.#quit]);
       return reply;

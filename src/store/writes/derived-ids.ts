@@ -28,10 +28,6 @@ export interface Origin {
 }
 
 const hashDigits = 24;
-const derivedForm = /^\d{15}-[0-9a-f]{24}/;
-
-/** Whether an incarnation comes from {@link derivedId}. Those of the store and of `ItemIds` are shorter. */
-export const isDerived = (incarnation: string): boolean => derivedForm.test(incarnation);
 
 /**
  * Whether a derived id's handler has pushed others to the same queue. An id without a dot then states its

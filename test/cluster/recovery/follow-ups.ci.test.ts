@@ -1,9 +1,10 @@
 /** With `recover: 'auto'`, a job's follow-up waits until the job's own push is in the bucket. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Flusher } from '../../../src/cluster/backup/flusher.ts';
 import { json } from '../../../src/store.ts';
 import { ClusterWorld } from '../rigs/cluster-world.ts';
 
-test.each([1, 3])('jobs on %i replicas share about two uploads a second', async (size) => {
+test.each([1, 3])('jobs on %i replicas upload at once', async (size) => {
   const cluster = new ClusterWorld();
   const replicas = await cluster.scaleUp(size, { cluster: { recover: 'auto' } });
   const pushedMs: number[] = [];
@@ -18,24 +19,26 @@ test.each([1, 3])('jobs on %i replicas share about two uploads a second', async 
     return orders;
   });
   await cluster.pass(2_000);
-  const segments = () =>
-    [...cluster.bucket.memory.objects.keys()].filter((key) => key.includes('/log/')).length;
-  const [before, fromMs] = [segments(), cluster.world.nowMs];
-  for (let order = 0; order < 200; order++) {
+  for (let order = 0; order < 50; order++) {
     pushedMs.push(cluster.world.nowMs);
     await cluster.run(queues[order % size]!.push(order));
     await cluster.pass(40);
   }
-  const perSecond = ((segments() - before) * 1_000) / (cluster.world.nowMs - fromMs);
-  await cluster.until(() => delaysMs.length === 200);
-  expect(perSecond).toBeGreaterThan(1);
-  expect(perSecond).toBeLessThan(2.3);
-  expect(Math.max(...delaysMs)).toBeLessThan(2_000);
+  await cluster.until(() => delaysMs.length === 50);
+  expect(Math.max(...delaysMs)).toBeLessThan(400);
 });
 
 test.each(['follow-up', 'sendOrStart'])('an awaited %s skips the pacing', async (kind) => {
   const cluster = new ClusterWorld();
   const [caller, worker] = await cluster.scaleUp(3, { cluster: { recover: 'auto' } });
+  // As if the allowance were spent.
+  const { answer } = Flusher.prototype;
+  const paced = vi.spyOn(Flusher.prototype, 'answer');
+  onTestFinished(() => paced.mockRestore());
+  paced.mockImplementation(async function (this: Flusher, ticket, canWait) {
+    if (canWait) await cluster.sleep(500);
+    return answer.call(this, ticket, canWait);
+  });
   const mails = worker!.store!.queue('mails');
   void worker!.store!.workflow('orders').work(async (_, run) => {
     if (kind === 'follow-up') run.writes.push(mails, null);

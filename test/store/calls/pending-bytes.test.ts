@@ -71,6 +71,7 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
       'queue-ready',
       'queue-lane-ready',
       'queue-regular-ready',
+      'queue-startable',
       'queue-finished',
       'step-ended',
       'children-stopped',

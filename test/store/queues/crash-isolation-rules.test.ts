@@ -5,7 +5,8 @@
 import { describe, expect, it } from 'vitest';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
 import type { QueueSettings } from '../../../src/primitives/queue/queue-state.ts';
-import { completeItem, whenReady, whenRegularReady } from '../../../src/primitives/queue/work.ts';
+import { whenReady, whenRegularReady } from '../../../src/primitives/queue/ready-polls.ts';
+import { completeItem } from '../../../src/primitives/queue/work.ts';
 import { numbers } from '../support/rig.ts';
 import { dayMs, policy, RuleRig } from '../support/rule-rig.ts';
 

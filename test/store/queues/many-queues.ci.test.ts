@@ -2,7 +2,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { whenFinished } from '../../../src/primitives/queue/inspect.ts';
 import { cancelItem } from '../../../src/primitives/queue/manage.ts';
-import { completeItem, whenReady } from '../../../src/primitives/queue/work.ts';
+import { whenReady } from '../../../src/primitives/queue/ready-polls.ts';
+import { completeItem } from '../../../src/primitives/queue/work.ts';
 import { pendingClaimsMax } from '../../../src/store/queues/claim-slots.ts';
 import { failing, items, numbers, rig } from '../support/rig.ts';
 import { dayMs, RuleRig } from '../support/rule-rig.ts';

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { itemTable, queueTable } from '../../../src/cli/queue-output.ts';
 import { configureQueue, retryItem } from '../../../src/primitives/queue/manage.ts';
-import { completeItem, whenReady } from '../../../src/primitives/queue/work.ts';
+import { whenReady } from '../../../src/primitives/queue/ready-polls.ts';
+import { completeItem } from '../../../src/primitives/queue/work.ts';
 import { bytes, json, type WorkflowRun } from '../../../src/store.ts';
 import { forever, items, numbers, rejects, rig } from '../support/rig.ts';
 import { dayMs, policy, RuleRig } from '../support/rule-rig.ts';

@@ -92,6 +92,7 @@ it.each<[string, Release, unknown]>([
   ['purge', 'release-0.4', { queue: 'q', state: 'failed' }],
   ['queue-hook', 'release-0.4', { queue: 'q', state: 'failed' }],
   ['queue-regular-ready', 'release-0.4', 'q'],
+  ['queue-startable', 'release-0.10', 'q'],
   ['queue-hook-trim', 'release-0.5', { queue: 'q', state: 'failed', calls: 'waiting' }],
   ['extend', 'release-0.5', { ...held, durationMs: 1 }],
   ['steps-running', 'release-0.9', { ...held, steps: [] }],

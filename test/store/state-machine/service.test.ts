@@ -139,6 +139,7 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ['queue-stats', 'q', [readQueue]],
     ['queue-ready', 'q', [readQueue]],
     ['queue-regular-ready', 'q', [readQueue]],
+    ['queue-startable', 'q', [readQueue]],
     ['queue-finished', { queue: 'q', known: 0 }, [readQueue]],
     ['item', item, [readQueue]],
     ['items', { queue: 'q', state: 'failed', limit: 1 }, [readQueue]],

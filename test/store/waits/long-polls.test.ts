@@ -15,7 +15,7 @@ import {
   messageKinds,
 } from '../../../src/primitives/native/protocol.ts';
 import type { WaitsResponse } from '../../../src/primitives/native/wait-protocol.ts';
-import { whenRegularReady } from '../../../src/primitives/queue/work.ts';
+import { whenRegularReady } from '../../../src/primitives/queue/ready-polls.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 import { RemoteWatches } from '../../../src/store/backends/remote-watches.ts';
 import { serveStoreCalls, storeRequestKinds } from '../../../src/store/backends/store-calls.ts';

@@ -85,7 +85,7 @@ it.each(['invoke', 'continue', 'step', 'handler', 'replace'])(
 
 it.each([
   [true, 'direct'],
-  [false, 'invoke'],
+  [false, 'continue'],
 ])('nothing waits if no id is at risk (automatic: %s, %s)', async (isAutomatic, kind) => {
   const t = setUp(isAutomatic);
   await t.flow.push(kind, { id: 'a' });
@@ -93,14 +93,14 @@ it.each([
   expect([t.paid.length, t.bucket.uploads]).toEqual([1, 0]);
 });
 
-it('a backlog needs one upload, and so does each batch of the items that it pushes', async () => {
+it('a backlog needs one upload, and so do the items that it pushes', async () => {
   const t = setUp(true);
   await t.flow.pause();
   await t.flow.pushMany(numbers(60).map((at) => ({ id: `r${at}`, value: 'handler' })));
   await t.pass(10);
   await t.flow.resume();
   await t.pass(10_000);
-  expect([t.paid.length, t.bucket.uploads]).toEqual([60, 3]);
+  expect([t.paid.length, t.bucket.uploads]).toEqual([60, 2]);
 });
 
 it.each(['hangs', 'rejects'])('a bucket that %s for minutes uses up no attempt', async (outage) => {
@@ -122,7 +122,7 @@ it('a connected worker learns that a deploy has switched automatic recovery on',
   t.members.lackOption = true;
   const uploads = [];
   for (const id of 'abc') {
-    await t.flow.push('handler', { id });
+    await t.flow.push('continue', { id });
     await t.pass(5_000);
     uploads.push(t.bucket.uploads);
     t.members.lackOption = false;
@@ -151,7 +151,7 @@ function pushing(isAutomatic: boolean, options: QueueOptions = {}) {
 
 it.each<[boolean, number, QueueOptions, number]>([
   [true, 1, {}, 2],
-  [false, 1, {}, 0],
+  [false, 1, {}, 1],
   [false, 20, {}, 1],
   [false, 3, { pushIds: 'payload' }, 1],
 ])(

@@ -108,6 +108,7 @@ export class EntryGenerator {
       ],
       ['outcomes', { queue, ids: [id], tickets: this.#newer(() => [this.#ticket()]) }],
       ['queue-regular-ready', queue],
+      ['queue-startable', queue],
       ['claim-status', held],
       ['queue-finished', { queue, known: 0 }],
       ['workflows', queue],
@@ -194,7 +195,7 @@ export class EntryGenerator {
   });
   readonly #push = () => ({
     queue: this.#queue(),
-    id: this.#chance(0.6) ? packedId(++this.#pushes) : this.#id(),
+    id: this.#chance(0.6) ? this.#newId() : this.#id(),
     chosen: this.#maybe(() => true),
     delayMs: this.#maybe(this.#duration),
     priority: this.#maybe(() => this.#pick([0, 1, -1, 2 ** 31 - 1])),
@@ -258,6 +259,10 @@ export class EntryGenerator {
       takesTurns: this.#newer(() => true),
       longRunning: this.#newer(() => this.below(3)),
       graceMs: this.#newer(() => this.#duration()),
+      backedUp: this.#newer(() => ({
+        timeMs: this.nowMs - this.#pick([0, 100, 1e9]),
+        sequence: this.below(20),
+      })),
     },
   ];
 
@@ -443,6 +448,14 @@ export class EntryGenerator {
   #queue(): string {
     if (this.#chance(0.04)) return this.#pick(['q%!f', 'q%!c']);
     return this.#chance(0.02) ? 'q'.repeat(3_072) : this.#pick(['p', 'q', 'q']);
+  }
+
+  /** Some have the form of a derived id. */
+  #newId(): string {
+    const id = packedId(++this.#pushes);
+    return !this.#options.released && this.#pushes % 3 === 0
+      ? id.replace('-', `-${'a'.repeat(24)}`)
+      : id;
   }
 
   #id(): string {

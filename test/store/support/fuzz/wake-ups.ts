@@ -7,12 +7,17 @@ import { expect } from 'vitest';
 import type { KvMachine } from '../../../../src/kv/machine.ts';
 import { readOutput } from '../../../../src/primitives/output/rules.ts';
 import { whenLaneReady } from '../../../../src/primitives/queue/newer-code.ts';
-import { whenReady, whenRegularReady } from '../../../../src/primitives/queue/work.ts';
+import {
+  whenReady,
+  whenRegularReady,
+  whenStartable,
+} from '../../../../src/primitives/queue/ready-polls.ts';
 import type { AnyRule } from '../../../../src/primitives/view.ts';
 
 const waits = ['p', 'q'].flatMap((queue): { rule: AnyRule; args: unknown }[] => [
   { rule: whenReady, args: queue },
   { rule: whenRegularReady, args: queue },
+  { rule: whenStartable, args: queue },
   { rule: whenLaneReady, args: { queue, version: 2 } },
   ...['x', 'y'].map((id) => ({ rule: readOutput, args: { queue, id, mark: '0', position: 0 } })),
 ]);
