@@ -3,6 +3,7 @@
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect } from 'vitest';
+import { hasBehaviour } from '../../../../src/base/behaviours.ts';
 import { allFeatures, type Features } from '../../../../src/base/features.ts';
 import type { Outcome } from '../../../../src/engine/group/machine.ts';
 import { type Command, encodeCommand } from '../../../../src/kv/command.ts';
@@ -161,7 +162,11 @@ export function fuzz(seed: number, options: FuzzOptions): Map<string, number> {
   while (index < entries) {
     const user = generator.below(4) === 0 ? 'app' : 'root';
     const identity = hasUsers ? { user, revision: 1_000 } : undefined;
-    apply(generator.next(first.machine.model.revision), identity);
+    const command = generator.next(first.machine.model.revision);
+    // No leader logs it below its level. An older release would reject it, and keep an earlier time.
+    const isExpiry = command.type === 'store' && command.action === 'expire';
+    if (!isExpiry || hasBehaviour(options.features ?? allFeatures, 'key-timers'))
+      apply(command, identity);
     if (generator.below(10) === 0) {
       const queries = generator.queries();
       const ask = ({ machine }: Replica) =>
