@@ -3,7 +3,7 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
 
 /**
- * The context of a command, and its only permitted source of time and randomness. It can be
+ * The context of a command, with its time and randomness. It can be
  * destructured: `{ time, id, random: { below } }`.
  */
 export interface MachineContext {
@@ -45,6 +45,7 @@ export class CommandScope implements MachineContext {
   readonly timeMs: number;
   readonly #seed: number;
   #random: MachineRandom | undefined;
+  #mathRandom: MachineRandom | undefined;
   #id: (() => string) | undefined;
 
   /** @param seed the group's seed, so that groups draw different numbers */
@@ -62,6 +63,12 @@ export class CommandScope implements MachineContext {
   get random(): MachineRandom {
     this.#random ??= drawnFrom(this.#seed + this.index * 2 ** 20);
     return this.#random;
+  }
+
+  /** A stream of its own, so that a library that draws only on some members cannot shift `random`. */
+  mathRandom(): number {
+    this.#mathRandom ??= drawnFrom(this.#seed + this.index * 2 ** 20 + 2 ** 19);
+    return this.#mathRandom.fraction();
   }
 
   get id(): () => string {

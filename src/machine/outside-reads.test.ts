@@ -18,10 +18,10 @@ test('detects state machine commands that call Date.now() or other nondeterminis
     },
   });
   expect(outsideReads({ commands })).toEqual([
-    { command: 'now', reads: 'Date.now', instead: 'time' },
-    { command: 'date', reads: 'new Date()', instead: 'time' },
-    { command: 'both', reads: 'performance.now', instead: 'time' },
-    { command: 'both', reads: 'randomUUID', instead: 'random' },
+    { command: 'now', reads: 'Date.now', instead: 'time', isReplaced: true },
+    { command: 'date', reads: 'new Date()', instead: 'time', isReplaced: true },
+    { command: 'both', reads: 'performance.now', instead: 'time', isReplaced: false },
+    { command: 'both', reads: 'randomUUID', instead: 'random', isReplaced: false },
   ]);
 });
 

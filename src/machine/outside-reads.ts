@@ -11,6 +11,8 @@ export interface OutsideRead {
   readonly command: string;
   readonly reads: string;
   readonly instead: 'time' | 'random';
+  /** It is harmless where `command-globals.ts` applies. */
+  readonly isReplaced: boolean;
 }
 
 /** Not a property of something else, nor the end of a longer name. */
@@ -35,8 +37,13 @@ export function outsideReads({ commands }: Pick<DefinitionFacts, 'commands'>): O
   return [...commands.values()].flatMap(({ name, run }) => {
     const code = codeOf(String(run));
     const found = (pattern: RegExp, instead: OutsideRead['instead']): OutsideRead[] => {
-      const reads = code.matchAll(pattern).find((match) => !isLocal(match))?.[0];
-      return reads === undefined ? [] : [{ command: name, reads, instead }];
+      const matches = code.matchAll(pattern).filter((match) => !isLocal(match));
+      return [...new Set(matches.map(([reads]) => reads))].map((reads) => ({
+        command: name,
+        reads,
+        instead,
+        isReplaced: /Date|Math/.test(reads),
+      }));
     };
     return [...found(clock, 'time'), ...found(dice, 'random')];
   });

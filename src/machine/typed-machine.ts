@@ -26,6 +26,7 @@ import { LayeredStore } from '../storage/layered-store.ts';
 import { isThenable, ownValue, refusalFrom } from './answer.ts';
 import { encodeCommand, encodeQuery, unknown } from './call-wire.ts';
 import { ChangeHistory } from './change-history.ts';
+import { withCommandGlobals } from './command-globals.ts';
 import { decodeEntry, type TypedEntry } from './command-wire.ts';
 import { CommandScope } from './context.ts';
 import { Journal } from './journal.ts';
@@ -405,7 +406,9 @@ export class TypedMachine<
     this.#journal.begin();
     try {
       const role = isStrictAt(context) ? 'command' : 'lenient';
-      const value = state.run(role, (fields) => command!.run(fields, entry.input, scope));
+      const value = runAt(context, scope, () =>
+        state.run(role, (fields) => command!.run(fields, entry.input, scope)),
+      );
       return this.#keep(entry.name, context, value);
     } catch (error) {
       return this.#undo(error, context);
@@ -461,7 +464,8 @@ export class TypedMachine<
     const before = this.#state;
     this.#journal.begin();
     try {
-      this.#state = this.#migrated(target, isStrictAt(context));
+      const scope = new CommandScope(this.#seed, context);
+      this.#state = runAt(context, scope, () => this.#migrated(target, isStrictAt(context)));
       this.#keep('migrate', context, undefined);
     } catch (error) {
       this.#state = before;
@@ -477,6 +481,11 @@ export class TypedMachine<
 /** Each entry says which rules it follows, so that a replay gives the same state. */
 function isStrictAt({ features = noFeatures }: CommandContext): boolean {
   return hasBehaviour(features, 'strict-groups');
+}
+
+function runAt<Result>(context: CommandContext, scope: CommandScope, run: () => Result): Result {
+  const { features = noFeatures } = context;
+  return hasBehaviour(features, 'deterministic-globals') ? withCommandGlobals(scope, run) : run();
 }
 
 const ignore = (): void => {};

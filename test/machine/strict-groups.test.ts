@@ -137,14 +137,14 @@ describe('an idempotency key', () => {
   });
 });
 
-test('a new group is strict from its first command, and logs none that reads the clock', async () => {
+test('a new group is strict from its first command, and logs none that reads a real clock', async () => {
   const cluster = await testCluster({ options: { logger: silentLogger } });
   onTestFinished(() => cluster.close());
   const [group] = await cluster.group(
     'shop',
     machine({
       state: shop.state,
-      commands: { evaluate, stamp: (state) => (state.count = Date.now()) },
+      commands: { evaluate, stamp: (state) => (state.count = Date.now() + performance.now()) },
     }),
   );
   const { commands, machine: typed } = group!;
@@ -154,15 +154,17 @@ test('a new group is strict from its first command, and logs none that reads the
     expect([bug.code, bug instanceof Refusal]).toEqual(['command-failed', false]);
   }
   const { lastIndex } = typed;
-  await expect(commands.stamp()).rejects.toThrow('uses Date.now');
-  await expect(group!.propose(await typed.encode('stamp', undefined))).rejects.toThrow('Date.now');
+  await expect(commands.stamp()).rejects.toThrow('uses performance.now');
+  await expect(group!.propose(await typed.encode('stamp', undefined))).rejects.toThrow(
+    'performance.now',
+  );
   expect(typed.lastIndex).toBe(lastIndex);
 
   const [mended] = await cluster.group(
     'mended',
     machine({
       version: 2,
-      from: machine({ state: {}, commands: { stamp: () => Date.now() } }),
+      from: machine({ state: {}, commands: { stamp: () => performance.now() } }),
       changed: ['stamp'],
       state: {},
       commands: { stamp: (_, __: undefined, { timeMs }) => timeMs },

@@ -13,7 +13,7 @@ const tickets = machine({
       sold.set(to, seats!.length);
     },
     count: ({ sold }, factor: number) => BigInt(sold.size + factor),
-    draw: ({ seats }) => void seats.push(Math.random()),
+    draw: ({ seats }) => void seats.push(...crypto.getRandomValues(new Uint8Array(1))),
     refuse(_, how: string) {
       if (how === 'refusal') throw new Refusal('sold-out', 'there are no tickets left');
       if (how === 'range') throw new RangeError('there are only nine rows');
@@ -36,7 +36,12 @@ it.each([
     /sell\(\{ to: "Ada" \}\) failed on [abc], at entry \d+: TypeError: /,
   ],
   ['a RangeError', 'count', 0.5, /count\(0.5\) failed .* RangeError: /],
-  ['real randomness', 'draw', undefined, /draw\(\) failed .* Math.random was used within a simul/],
+  [
+    'real randomness',
+    'draw',
+    undefined,
+    /draw\(\) failed .* crypto.getRandomValues was used within a simul/,
+  ],
 ] as const)(
   "%s in a command fails the simulation, and is reported with the command's input and location",
   async (_, name, input, says) => {

@@ -9,6 +9,7 @@ import type { Engine } from '../../engine/engine.ts';
 import { callsFor, retryFactsOf, unknown } from '../../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
 import type { Changes } from '../../machine/change-history.ts';
+import { canReplaceGlobals } from '../../machine/command-globals.ts';
 import { type RetryFacts, withRetryFacts } from '../../machine/command-wire.ts';
 import type { AnyDefinition } from '../../machine/definition.ts';
 import {
@@ -270,8 +271,10 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     if (this.#outsideReads.length === 0 || this.machine.isSimulated) return undefined;
     const { activeVersion, definition } = this.machine;
     const oldest = Math.max(activeVersion, definition.commands.get(name)?.since ?? 0);
+    const replaces = this.#typedHost.engine.has('deterministic-globals') && canReplaceGlobals();
     const read = this.#outsideReads.find(
-      ({ command, version }) => command === name && version >= oldest,
+      ({ command, version, isReplaced }) =>
+        command === name && version >= oldest && !(isReplaced && replaces),
     );
     return read && outsideReadError(read);
   }
