@@ -56,7 +56,7 @@ function sessionTtlMsOf(message: unknown): number {
   return Math.max(0, (message as Partial<LeaseGranted>).ttlSeconds ?? 0) * 1000;
 }
 
-/** Adds to the store's status what runtime/claim-flushes.ts and workflows/push-backups.ts ask for. */
+/** Adds to the store's status what runtime/claim-flushes.ts and items/push-backups.ts ask for. */
 function announceFlushes(
   kv: Kv,
   manager: MemberManager,

@@ -8,6 +8,7 @@ import type { AppliedBatch } from '../../../../src/primitives/native/batch-runne
 import { encodeKeys } from '../../../../src/primitives/native/expired-keys.ts';
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
 import { cacheCommands, cacheKey } from './cache-commands.ts';
+import { derivedLike, packedId } from './item-ids.ts';
 import { malform } from './malform.ts';
 import { itemTraits, runCommands } from './run-commands.ts';
 
@@ -450,12 +451,9 @@ export class EntryGenerator {
     return this.#chance(0.02) ? 'q'.repeat(3_072) : this.#pick(['p', 'q', 'q']);
   }
 
-  /** Some have the form of a derived id. */
   #newId(): string {
     const id = packedId(++this.#pushes);
-    return !this.#options.released && this.#pushes % 3 === 0
-      ? id.replace('-', `-${'a'.repeat(24)}`)
-      : id;
+    return !this.#options.released && this.#pushes % 3 === 0 ? derivedLike(id) : id;
   }
 
   #id(): string {
@@ -494,9 +492,4 @@ export class EntryGenerator {
   #pick<Value>(values: readonly Value[]): Value {
     return values[this.below(values.length)]!;
   }
-}
-
-function packedId(number: number): string {
-  const serial = Math.max(0, number);
-  return `000000000000001-${(serial >> 4).toString(36)}.${(serial & 15).toString(16)}`;
 }
