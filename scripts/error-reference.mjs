@@ -27,7 +27,7 @@ const sectionsOf = (etcdCodes) => [
       aborted access-denied answer-not-kept authentication-failed closing compacted invalid-config
       invalid-input invalid-name item-* job-not-scheduled lock-lost lock-taken no-leader no-space
       out-of-range outcome-unknown output-too-large request-too-large reserved-key step-limit store-overloaded
-      subscriber-behind timeout too-many-operations unsupported-value value-too-large
+      subscriber-behind tenant-full timeout too-many-operations unsupported-value value-too-large
       session-conflict workflow-mismatch`),
   },
   {

@@ -119,6 +119,7 @@ export type {
   QueueOptions,
   RetryOptions,
   SendOptions,
+  TenantLimits,
 } from './store/items/options.ts';
 export type { CompareAndSet } from './store/keys/compare-and-set.ts';
 export type {
@@ -161,6 +162,12 @@ export type { PurgeOptions } from './store/queues/purge.ts';
 export type { Queue } from './store/queues/queue.ts';
 export type { RescheduleOptions } from './store/queues/reschedule.ts';
 export type { SendOrStartOptions } from './store/queues/send-or-start.ts';
+export type {
+  PauseTenantOptions,
+  Tenant,
+  TenantInfo,
+  TenantOverrides,
+} from './store/queues/tenant.ts';
 export type { AttemptInfo, HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
 export type {
   AnyEvents,

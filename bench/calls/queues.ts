@@ -76,6 +76,28 @@ export const backlog = suite({
         (r, id) => r.remove(id),
       ),
     ],
+    'Queue.tenant, Tenant.get + counts': [
+      (q) => Promise.all([q.queue.tenant('acme').get(), q.queue.tenant('acme').counts()]),
+    ],
+    'Tenant.pause + resume': [
+      withFresh(
+        (q, name) => q.queue.tenant(name).pause(),
+        (q, name) => q.queue.tenant(name).resume(),
+      ),
+    ],
+    'Tenant.set, twice': [
+      withFresh(
+        (q, name) => q.queue.tenant(name).set({ concurrency }),
+        (q, name) => q.queue.tenant(name).set({ concurrency: null }),
+      ),
+    ],
+    'Queue.push, Tenant.list + purge': [
+      withFresh(
+        (q, tenant) => q.queue.push(value, { tenant }),
+        (q, name) => exhaust(q.queue.tenant(name).list('waiting')),
+        (q, name) => q.queue.tenant(name).purge(),
+      ),
+    ],
     'Queue.push + reschedule + cancel': [
       withFresh(
         (q, id) => q.queue.push(value, { id, ...later }),

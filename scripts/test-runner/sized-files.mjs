@@ -31,6 +31,7 @@ export const sizedFiles = [
   'test/store/adapters/request-flows.ci.test.ts',
   'test/store/fuzz/batches.ci.test.ts',
   'test/store/output/random-programs.ci.test.ts',
+  'test/store/queues/tenant-model.ci.test.ts',
   'test/store/recovery/leader-crashes.ci.test.ts',
   'test/store/schedules/many-stored.ci.test.ts',
   'test/store/shared-cache/simulation.ci.test.ts',

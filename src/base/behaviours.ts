@@ -99,7 +99,13 @@ const behaviours = {
     'running-steps',
     'strict-groups',
   ],
-  'release-0.10': ['backup-marks', 'deterministic-globals'],
+  'release-0.10': [
+    'backup-marks',
+    'bounded-delays',
+    'deterministic-globals',
+    'tenants',
+    'worker-settings',
+  ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;
 
 /** A command, rule, message or format that members use only once its release is active. */
@@ -134,3 +140,14 @@ export function releaseOf(behaviour: RuleBehaviour): Release {
 export function hasBehaviour(features: ReadonlySet<string>, behaviour: RuleBehaviour): boolean {
   return hasRelease(features, releaseOf(behaviour));
 }
+
+/** For arguments that need two behaviours. */
+export function newerOf(
+  one: RuleBehaviour | undefined,
+  other: RuleBehaviour | undefined,
+): RuleBehaviour | undefined {
+  if (one === undefined || other === undefined) return one ?? other;
+  return ages.get(other)! > ages.get(one)! ? other : one;
+}
+
+const ages = new Map([...releaseByBehaviour.keys()].map((behaviour, at) => [behaviour, at]));

@@ -288,6 +288,10 @@ export const errorCodes = {
   },
   'job-not-scheduled': { retryable: false, meaning: 'No running instance schedules this job.' },
   'item-exists': { retryable: false, meaning: 'The queue already has an item with this id.' },
+  'tenant-full': {
+    retryable: false,
+    meaning: 'The tenant has its `sizeMax` of unfinished items in the queue.',
+  },
   'item-failed': { retryable: false, meaning: 'The item failed on its last attempt.' },
   'item-cancelled': { retryable: false, meaning: 'The item was cancelled.' },
   'reserved-key': {

@@ -192,6 +192,7 @@ export const errorRemedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'item-not-found': 'Check the id, or raise `keepCompleted` or `keepOutput`.',
   'job-not-scheduled': 'Check the name, and start an instance that calls `schedule()` for it.',
   'item-exists': "Use another id, `discard(id)` a finished item, or pass `ifExists: 'replace'`.",
+  'tenant-full': 'Push again once some of its items have finished, or raise its `sizeMax`.',
   'item-failed': 'Fix the cause and call `retry(id)`.',
   'item-cancelled': 'Stop working on it, or push a new item.',
   'reserved-key': 'Choose another key.',

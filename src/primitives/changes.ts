@@ -5,15 +5,9 @@
 
 import type { RuleBehaviour } from '../base/behaviours.ts';
 import { clearExpiry, removeExpired } from './key-expiry.ts';
+import { admitPushes } from './queue/admission.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
-import {
-  checkPush,
-  featureOfPush,
-  featureOfTraits,
-  push,
-  pushShape,
-  rejectDuplicates,
-} from './queue/push.ts';
+import { checkPush, featureOfPush, featureOfTraits, push, pushShape } from './queue/push.ts';
 import { eventCopyPrefix, rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
 import { appendMessage, authorizeTopic, messageShape } from './topic.ts';
@@ -73,7 +67,7 @@ export function applyChanges(
     events.length > 0 ? splitEvents(view, pushes, blobs.slice(puts.length), events) : undefined;
   const sends = split ? new Set(split.sends.values()) : [];
   for (const send of sends) send.check();
-  rejectDuplicates(view, pushes);
+  admitPushes(view, pushes, completion, (at) => split?.sends.get(at)?.events.length === 0);
   if (blobCount + events.length > 0) view.requireSpace(completion);
 
   removeExpired(view, puts);

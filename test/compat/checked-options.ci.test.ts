@@ -93,6 +93,7 @@ const handles: Record<string, (use: Use) => unknown> = {
   Channel: the(store.channel('c')),
   Topic: the(store.topic('t')),
   Queue: the(store.queue('q')),
+  Tenant: the(store.queue('q').tenant('t')),
   Workflow: the(store.workflow('w')),
   Schedules: the(store.queue('q', json(), { schedules: true }).schedules),
   ItemRun: inRun((run) => run),

@@ -35,6 +35,17 @@ import { whenReady, whenRegularReady, whenStartable } from '../queue/ready-polls
 import { RecordLayout } from '../queue/record-layout.ts';
 import { rescheduleItem } from '../queue/reschedule.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
+import {
+  getTenant,
+  listTenants,
+  onAdoptionTimer,
+  onTenantScanTimer,
+  onTenantTimer,
+  pauseTenant,
+  purgeTenant,
+  resumeTenant,
+  setTenant,
+} from '../queue/tenant-rules.ts';
 import { onTicketTimer } from '../queue/tickets.ts';
 import { onStoppingTimer, reportStopping, whenStopped } from '../queue/wind-down.ts';
 import {
@@ -92,6 +103,7 @@ const rules: readonly (readonly AnyRule[])[] = [
     whenStartable,
   ],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
+  [getTenant, listTenants, setTenant, pauseTenant, resumeTenant, purgeTenant],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],
   [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
@@ -145,6 +157,9 @@ export const timerHandlers: Readonly<
   [timerKinds.ticket]: onTicketTimer,
   [timerKinds.notices]: onNoticesTimer,
   [timerKinds.output]: onShelfTimer,
+  [timerKinds.tenant]: scanHandler(onTenantTimer),
+  [timerKinds.tenantScan]: scanHandler(onTenantScanTimer),
+  [timerKinds.adoption]: scanHandler(onAdoptionTimer),
 };
 
 /**

@@ -2,7 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { latin1 } from '../../base/latin1.ts';
-import { type ByteString, endOf, leadingNumber } from '../byte-string.ts';
+import { type ByteString, endOf } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { type OptimisticView, rule, type View } from '../view.ts';
@@ -14,14 +14,17 @@ import { keptStateOf } from './kept-ids.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
+import { oldestAgeMs } from './oldest-age.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
 import { queueNames, RecordLayout } from './record-layout.ts';
 import { isAttached, type SavedOutcome, savedOutcome } from './tickets.ts';
 
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
-  /** How long the oldest waiting item has been due. */
+  /** How long the oldest waiting item has been due. See `oldest-age.ts`. */
   readonly oldestAgeMs: number;
+  /** How many tenants are paused, or have items that their limits hold. Absent if it never had a tenant. */
+  readonly heldTenants?: number;
   /** How many items wait for newer code. Absent if none do. */
   readonly awaitingCode?: number;
   readonly freedIds?: number;
@@ -65,15 +68,15 @@ export const queueStats = rule({
       deferred = 0,
       droppedEvents,
       freedIds,
+      tenancy,
     } = layout.state;
     const awaitingCode = lanes.reduce((sum, { count }) => sum + count, deferred);
-    const [oldest] = layout.entries('waiting', 1);
-    const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
     return {
       counts,
       totals,
       settings,
-      oldestAgeMs,
+      oldestAgeMs: oldestAgeMs(layout),
+      ...(tenancy && { heldTenants: tenancy.held }),
       ...(freedIds && { freedIds }),
       ...(awaitingCode > 0 && { awaitingCode }),
       ...(droppedEvents && { droppedEvents }),
@@ -124,14 +127,20 @@ export const listItems = rule({
     limit: is.between(1, pageItemsMax),
     cursor: is.optional(is.text),
     reverse: is.optional(is.flag),
+    tenant: is.optional(is.name),
   }),
-  run(view, { queue, state, limit, cursor, reverse }): Page {
-    if (!view.native && state === 'failed' && !reverse) {
+  needs: ({ tenant }) => (tenant === undefined ? undefined : 'tenants'),
+  run(view, { queue, state, limit, cursor, reverse, tenant }): Page {
+    if (!view.native && state === 'failed' && !reverse && tenant === undefined) {
       return failedKeys(view, `${queuePrefix}${queue}/failed/`, limit, cursor);
     }
     const layout = openNativeQueue(view, 'read', queue, 'list() on a queue');
     // Read one extra entry to learn whether there is another page.
-    const entries = layout.entries(state, limit + 1, cursor, reverse);
+    const own = tenant === undefined ? undefined : layout.order.tenants.items(tenant, state);
+    const entries =
+      (reverse
+        ? own?.sliceBack(cursor ?? '\xff', limit + 1)
+        : own?.slice(cursor ?? '', limit + 1)) ?? layout.entries(state, limit + 1, cursor, reverse);
     const read = (): Page => pageOf(layout, state, entries, limit);
     // The first page is the one that is read again and again.
     return cursor === undefined ? read() : layout.view.records.scan(read);

@@ -32,6 +32,7 @@ export const traitFields = {
   retryDefaults: is.optional(retryDefaultsShape),
   keepCompleted: is.optional(is.oneOf([false])),
   keepFailed: is.optional(is.oneOf([false])),
+  tenant: is.optional(is.name),
 };
 
 export type Traits = { [Name in keyof typeof traitFields]?: is.Infer<(typeof traitFields)[Name]> };

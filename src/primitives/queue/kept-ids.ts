@@ -4,7 +4,7 @@
  *
  * | Record | Holds |
  * |---|---|
- * | `#kept-id/QUEUE/ID` | the item's final state, and when it reached that |
+ * | `#kept-id/QUEUE/ID` | the item's final state, when it reached that, and its tenant |
  * | `#kept-ids/QUEUE/STATE` | those ids, oldest first |
  * | `#kept-id-heads` | the oldest time of each such index, to find the oldest id of the store |
  * | `#kept-id-space` | how much space all of them take, and may take |
@@ -12,11 +12,11 @@
 import { type ByteString, leadingNumber, sortable, sortableLength } from '../byte-string.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import type { NativeView } from '../view.ts';
-import { type QueueState, queueKey } from './queue-state.ts';
+import { type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 
 export const keptStates = ['completed', 'cancelled'] as const;
 export type KeptState = (typeof keptStates)[number];
-type KeptId = readonly [state: KeptState, sinceMs: number];
+type KeptId = readonly [state: KeptState, sinceMs: number, tenant?: ByteString];
 
 interface Space {
   bytes: number;
@@ -43,20 +43,29 @@ const indexOf = ({ records }: NativeView, queue: ByteString, state: KeptState): 
 const headsOf = ({ records }: NativeView): SortedSet => new SortedSet(records, '#kept-id-heads');
 
 /** An id is in a record's key and in an index. The rest is their values and the storage's overhead. */
-const bytesOf = (queue: ByteString, id: ByteString): number => 2 * id.length + queue.length + 80;
+const bytesOf = (queue: ByteString, id: ByteString, tenant = ''): number =>
+  2 * id.length + queue.length + tenant.length + 80;
 
 /** The final state of the item that had this id, if the id is kept. */
 export function keptStateOf({ view, name, state }: Queue, id: ByteString): KeptState | undefined {
   return state.keptIds ? view.records.get<KeptId>(keyOf(name, id))?.[0] : undefined;
 }
 
-export function keepId(queue: Queue, id: ByteString, state: KeptState, sinceMs: number): void {
+/** The tenant of the item that had this id, if the id is kept. */
+export function keptTenantOf({ view, name, state }: Queue, id: ByteString): ByteString | undefined {
+  return state.keptIds ? view.records.get<KeptId>(keyOf(name, id))?.[2] : undefined;
+}
+
+export function keepId(queue: Queue, { id, sinceMs, tenant }: RecordItem, state: KeptState): void {
   const { view, name } = queue;
   freeId(queue, id);
-  view.records.create<KeptId>(keyOf(name, id), [state, sinceMs]);
+  view.records.create<KeptId>(
+    keyOf(name, id),
+    tenant === undefined ? [state, sinceMs] : [state, sinceMs, tenant],
+  );
   view.records.markCold(keyOf(name, id));
   changeIndex(view, name, state, (index) => index.add(sortable(sinceMs) + id));
-  const space = count(view, name, id, 1);
+  const space = count(view, name, bytesOf(name, id, tenant), 1);
   for (let left = freedAtOnce; left > 0 && space.bytes > space.quotaBytes * quotaShare; left--)
     freeOldest(view);
 }
@@ -115,10 +124,10 @@ function freeOldest(view: NativeView): void {
 }
 
 function remove(view: NativeView, queue: ByteString, id: ByteString): void {
-  const [state, sinceMs] = view.records.get<KeptId>(keyOf(queue, id))!;
+  const [state, sinceMs, tenant] = view.records.get<KeptId>(keyOf(queue, id))!;
   view.records.delete(keyOf(queue, id));
   changeIndex(view, queue, state, (index) => index.delete(sortable(sinceMs) + id));
-  count(view, queue, id, -1);
+  count(view, queue, bytesOf(queue, id, tenant), -1);
 }
 
 function changeIndex(
@@ -137,11 +146,11 @@ function changeIndex(
   if (after !== undefined) headsOf(view).add(`${after}${queue}/${state}`);
 }
 
-function count(view: NativeView, name: ByteString, id: ByteString, change: 1 | -1): Space {
+function count(view: NativeView, name: ByteString, bytes: number, change: 1 | -1): Space {
   const queue = view.records.edit<QueueState>(queueKey(name));
   queue.keptIds = (queue.keptIds ?? 0) + change || undefined;
   const space = editSpace(view);
-  space.bytes += change * bytesOf(name, id);
+  space.bytes += change * bytes;
   return space;
 }
 

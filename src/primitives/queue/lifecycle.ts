@@ -82,6 +82,7 @@ export interface Grant {
 
 export interface GrantDetails extends Readonly<Traits> {
   readonly cuts?: number | undefined;
+  readonly group?: ByteString | undefined;
   /** See `RecordItem`. */
   readonly formerId?: ByteString | undefined;
   readonly isChecked?: true | undefined;

@@ -16,7 +16,13 @@ import { freeId, freeIdsUntil, keptEntry } from './kept-ids.ts';
 import { itemStates } from './lifecycle.ts';
 import { type HookState, noticeQueueOf, subscriptionKey } from './notices.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
-import { isFinished, type RecordItem, settingsShape } from './queue-state.ts';
+import {
+  isFinished,
+  type QueueState,
+  queueKey,
+  type RecordItem,
+  settingsShape,
+} from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 
 const itemFields = {
@@ -28,23 +34,45 @@ const itemFields = {
 };
 const itemShape = is.object(itemFields);
 
-/** Changes the given settings and keeps the others. */
+/**
+ * Changes the given settings and keeps the others. Only a worker replaces what a worker has stored: the first
+ * push of an old replica can come long after a deploy has changed a limit.
+ */
 export const configureQueue = rule({
   name: 'queue-configure',
   since: 'always',
-  args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
-  needs({ settings }) {
+  args: is.object({
+    queue: is.name,
+    settings: settingsShape,
+    holding: is.optional(fenceShape),
+    isWorker: is.optional(is.flag),
+  }),
+  needs({ settings, isWorker }) {
+    const { tenantConcurrency, tenantRateLimit, tenantSizeMax } = settings;
+    if ((tenantConcurrency ?? tenantRateLimit ?? tenantSizeMax) !== undefined) return 'tenants';
+    if (isWorker !== undefined) return 'worker-settings';
     if ((settings.keepOutput ?? settings.hasOutput) !== undefined) return 'output';
     if (settings.limitsIds !== undefined) return 'kept-ids';
     return settings.versionTimeoutMs === undefined ? undefined : 'item-versions';
   },
   // Pushes that were already accepted depend on it.
   isEssential: () => true,
-  run(view, { queue, settings, holding }): null {
+  run(view, { queue, settings, holding, isWorker }): null {
     const feature = `the queue setting \`${Object.keys(settings).join('`, `')}\``;
     const layout = openNativeQueue(view, 'write', queue, feature);
     checkFence(view, holding);
-    layout.configure(settings);
+    const { workerSettings = [] } = layout.state;
+    // It says how to read `keepCompleted`, so the two change together.
+    const ownerOf = (name: string): string => (name === 'limitsIds' ? 'keepCompleted' : name);
+    const allowed = Object.entries(settings).filter(
+      ([name]) => isWorker || !workerSettings.includes(ownerOf(name)),
+    );
+    layout.configure(Object.fromEntries(allowed));
+    if (isWorker) {
+      const names = new Set([...workerSettings, ...Object.keys(settings)]);
+      names.delete('paused');
+      layout.view.records.edit<QueueState>(queueKey(queue)).workerSettings = [...names];
+    }
     if (settings.keepOutput !== undefined) armShelf(layout.view, queue);
     return null;
   },

@@ -77,7 +77,7 @@ export function setAside(layout: RecordLayout, item: RecordItem): boolean {
     ];
   }
   if (workers.some((worker) => (worker.version ?? 0) >= version)) lane.sinceMs = nowMs;
-  const leftMs = timeLeftMs(layout, Math.max(lane.sinceMs, item.sinceMs));
+  const leftMs = timeLeftMs(layout, item, Math.max(lane.sinceMs, item.sinceMs));
   if (leftMs > 0) layout.reindex(item, { isSetAside: true }, leftMs);
   else expire(layout, item, expiryMessage(`has version ${version} or higher`));
   return leftMs > 0;
@@ -101,9 +101,11 @@ export const deferRun = rule({
     if (item === undefined) return endStopping(layout, claim, 'stopped') ?? false;
     const queue = editQueue(layout);
     const { deferredMs = view.nowMs } = item;
-    const leftMs = timeLeftMs(layout, deferredMs);
+    const leftMs = timeLeftMs(layout, item, deferredMs);
     refundAttempt(item);
-    refundStart(queue, item.startedMs!);
+    refundStart(queue.starts, item.startedMs!);
+    if (item.tenant !== undefined)
+      refundStart(layout.order.tenants.edit(queue, item.tenant).starts, item.startedMs!);
     if (leftMs > 0) {
       layout.requeueInTurn(
         item,
@@ -144,9 +146,14 @@ export function versionTimeoutOf({
   return keepsNone ? Number.POSITIVE_INFINITY : versionTimeoutMs;
 }
 
-/** Newer code had no chance while the cluster was down or the queue was paused. */
-function timeLeftMs({ state, view }: RecordLayout, sinceMs: number): number {
-  const fromMs = Math.max(sinceMs, state.resumedMs ?? 0, view.downtime?.[1] ?? 0);
+/** Newer code had no chance while the cluster was down or the queue or the tenant was paused. */
+function timeLeftMs(
+  { state, view, order }: RecordLayout,
+  { tenant }: RecordItem,
+  sinceMs: number,
+): number {
+  const resumedMs = tenant === undefined ? 0 : (order.tenants.get(tenant)!.resumedMs ?? 0);
+  const fromMs = Math.max(sinceMs, resumedMs, state.resumedMs ?? 0, view.downtime?.[1] ?? 0);
   return fromMs + versionTimeoutOf(state.settings) - view.nowMs;
 }
 

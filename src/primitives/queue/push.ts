@@ -1,13 +1,12 @@
 /** Adds an item to a queue, as one of the changes of a write. */
 
 import type { RuleBehaviour } from '../../base/behaviours.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
-import { native, type View } from '../view.ts';
+import { type NativeView, native, type View } from '../view.ts';
 import type { NextRun } from '../workflow/inbox.ts';
 import { startNextRun } from '../workflow/next-run.ts';
+import { bounded, boundOf, isPastBound } from './debounce.ts';
 import { traitFields, traitsOf } from './item-traits.ts';
 import { keptStateOf } from './kept-ids.ts';
 import { KeyLayout } from './key-layout.ts';
@@ -15,7 +14,7 @@ import { hasFailedByWaiting, type QueueLayout } from './lifecycle.ts';
 import { hasOwnRetention, isFinished, type NewItem, type RecordItem } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import { priorityMax } from './start-order.ts';
-import { delayOf, setSuccessor, takeSuccessor } from './successors.ts';
+import { delayOf, setSuccessor, successorOf, takeSuccessor } from './successors.ts';
 import { dropUnclaimed, mergeTickets } from './tickets.ts';
 
 export const pushShape = is.object({
@@ -30,12 +29,18 @@ export const pushShape = is.object({
   /** By default, a push of a known id does nothing. */
   ifExists: is.optional(is.oneOf(['replace', 'replace-finished', 'throw'])),
   attemptsMax: is.optional(is.between(1, Number.MAX_SAFE_INTEGER)),
+  /** See `debounce.ts`. */
+  delayMaxMs: is.optional(is.duration),
+  /** A stored schedule pushes it, so its tenant's `sizeMax` does not apply. */
+  isScheduled: is.optional(is.oneOf([true])),
   ...traitFields,
 });
 export type Push = is.Infer<typeof pushShape>;
 
 export function featureOfPush(item: Push): RuleBehaviour | undefined {
   const { ifExists, attemptsMax } = item;
+  if ((item.tenant ?? item.isScheduled) !== undefined) return 'tenants';
+  if (item.delayMaxMs !== undefined) return 'bounded-delays';
   if (item.retryDefaults !== undefined) return 'producer-retries';
   if (ifExists === 'replace-finished' || traitsOf(item) !== undefined) return 'item-traits';
   return ifExists === undefined && attemptsMax === undefined ? undefined : 'push-options';
@@ -46,31 +51,12 @@ export function checkPush(view: View, item: Push): void {
   if (view.checksAccess) view.authorize('write', `${queuePrefix}${queue}/waiting/${id}`);
   if (!view.native)
     for (const name of Object.keys(traitsOf(item) ?? {})) native(view, `the option \`${name}\``);
+  if (item.delayMaxMs !== undefined) native(view, 'the push option `delayMaxMs`');
   if (ifExists !== undefined) native(view, 'the push option `ifExists`');
   if (attemptsMax !== undefined) native(view, 'the push option `attempts`');
   if (chosen) native(view, 'the push option `id`');
   if (priority) native(view, 'the push option `priority`');
   if (group !== undefined) native(view, 'the push option `group`');
-}
-
-/**
- * Rejects a push with `ifExists: 'throw'` whose id exists, in the queue or earlier in `pushes`.
- * @throws QuorateError `item-exists`
- */
-export function rejectDuplicates(view: View, pushes: readonly Push[]): void {
-  if (!view.native || !pushes.some(({ ifExists }) => ifExists === 'throw')) return;
-  const pushed = new Set<string>();
-  for (const { queue, id, ifExists } of pushes) {
-    const isRepeated = pushed.has(`${queue}/${id}`);
-    pushed.add(`${queue}/${id}`);
-    if (ifExists !== 'throw') continue;
-    const layout = RecordLayout.of(view, queue);
-    if (!isRepeated && (layout.find(id) ?? keptStateOf(layout, id)) === undefined) continue;
-    throw new QuorateError(
-      'item-exists',
-      `queue "${toText(queue)}" already has an item "${toText(id)}": use another id, discard the item, or pass ifExists: 'replace'`,
-    );
-  }
 }
 
 /**
@@ -96,12 +82,19 @@ export function push(view: View, item: Push, body: Uint8Array, pusher: Pusher = 
     hasOwnRetention(layout.state)
   )
     dropUnclaimed(view, item.queue, item.id);
-  if (known === undefined) return void layout.insert(item, body, item.delayMs ?? 0);
+  const next = runOf(view, item, body);
+  if (known === undefined) return void layout.insert(next.push, body, next.delayMs);
   if (
     item.ifExists === 'replace' ||
     (item.ifExists === 'replace-finished' && isFinished(known.state))
   )
-    replace(layout, known, { push: item, body, delayMs: item.delayMs ?? 0 }, pusher);
+    replace(layout, known, next, pusher);
+}
+
+function runOf(view: NativeView, item: Push, body: Uint8Array): NextRun {
+  const { delayMs = 0, delayMaxMs } = item;
+  const run = { push: item, body, delayMs };
+  return delayMaxMs === undefined ? run : bounded(view, run, view.nowMs + delayMaxMs);
 }
 
 /**
@@ -122,8 +115,9 @@ function replace(layout: RecordLayout, known: RecordItem, next: NextRun, pusher:
   const { view, name } = layout;
   const isProtected =
     pusher !== 'parent' && view.has('waiting-for-newer-code') && awaitsCode(known, next.push);
-  if (isInProgress(known) || isProtected) {
-    setSuccessor(view, name, known, next.push, next.body, next.delayMs);
+  if (isInProgress(known) || isProtected || (pusher !== 'parent' && isPastBound(view, known))) {
+    const { push, body, delayMs } = bounded(view, next, successorOf(view, name, known)?.latestMs);
+    setSuccessor(view, name, known, push, body, delayMs);
     return layout.touch(known);
   }
   // Callers and parents that wait for an item that will never finish get the result of its replacement.
@@ -133,7 +127,8 @@ function replace(layout: RecordLayout, known: RecordItem, next: NextRun, pusher:
   const tickets = mergeTickets(view, name, isOver ? undefined : known, successor);
   const { parents } = known;
   if (parents !== undefined) known.parents = undefined;
-  const replacement = startNextRun(layout, known, next, pusher === 'sender');
+  const run = bounded(view, next, boundOf(known) ?? successor?.latestMs);
+  const replacement = startNextRun(layout, known, run, pusher === 'sender');
   if (tickets !== undefined) replacement.tickets = tickets;
   if (parents !== undefined) replacement.parents = parents;
 }
@@ -155,5 +150,7 @@ function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
 /** For the commands that are newer than every other option of a push. */
 export function featureOfTraits(pushes: readonly Push[] | undefined): RuleBehaviour | undefined {
   const needed = pushes?.map(featureOfPush);
-  return (['producer-retries', 'item-traits'] as const).find((each) => needed?.includes(each));
+  return (['tenants', 'bounded-delays', 'producer-retries', 'item-traits'] as const).find((each) =>
+    needed?.includes(each),
+  );
 }

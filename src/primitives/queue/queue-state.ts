@@ -15,11 +15,13 @@ import type { BackupMark, Item, ItemState, RetryPolicy } from './lifecycle.ts';
 const retentionShape = is.object({ count: is.count, ageMs: is.duration, bytes: is.count });
 export type Retention = is.Infer<typeof retentionShape>;
 
+export const rateShape = is.object({ points: is.count, perMs: is.duration });
+
 /** Settings that apply across all instances. */
 export const settingsShape = is.object({
   concurrency: is.optional(is.count),
   groupConcurrency: is.optional(is.count),
-  rateLimit: is.optional(is.object({ points: is.count, perMs: is.duration })),
+  rateLimit: is.optional(rateShape),
   keepCompleted: is.optional(retentionShape),
   /** The program has chosen a `count` or `bytes` of `keepCompleted` that equals the default. */
   limitsIds: is.optional(is.flag),
@@ -29,6 +31,10 @@ export const settingsShape = is.object({
   hasOutput: is.optional(is.flag),
   paused: is.optional(is.flag),
   versionTimeoutMs: is.optional(is.duration),
+  /** The limits of each tenant that has no override. */
+  tenantConcurrency: is.optional(is.count),
+  tenantRateLimit: is.optional(rateShape),
+  tenantSizeMax: is.optional(is.count),
 });
 export type QueueSettings = is.Infer<typeof settingsShape>;
 
@@ -56,7 +62,7 @@ export interface QueueState {
   readonly retainedBytes: Record<FinishedState, number>;
   /** Recent item starts, grouped by time and oldest first, to enforce the rate limit. */
   starts: { readonly firstMs: number; lastMs: number; count: number }[];
-  /** How many groups have waiting, running or retrying items. */
+  /** How many groups without a tenant have waiting, running or retrying items. */
   groups: number;
   readonly workers: QueueWorker[];
   /**
@@ -93,6 +99,19 @@ export interface QueueState {
   /** The pushes that are known to be in the bucket, and how many items have `awaitsBackup`. */
   backedUp?: BackupMark;
   awaitingBackup?: number | undefined;
+  /** The names of the settings that a worker has stored. Only a worker replaces those. */
+  workerSettings?: string[];
+  /** Set once it has had a tenant. */
+  tenancy?: Tenancy;
+}
+
+interface Tenancy {
+  /** How many tenants have a record, how many of them are held, and how many suspects they have. */
+  count: number;
+  held: number;
+  suspects: number;
+  /** The turn that the items without a tenant take together. */
+  turn: number;
 }
 
 export interface Lane {
@@ -259,6 +278,8 @@ export interface RecordItem extends Item {
   }[];
   /** Set once it has started a second time. */
   firstStartedMs?: number;
+  /** The bound of its debounce, until it starts. See `debounce.ts`. */
+  latestMs?: number | undefined;
 }
 
 /** A step of another item that waits for this one. */
@@ -270,7 +291,10 @@ export interface ParentLink {
   readonly isOwner: boolean;
 }
 
-export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'> &
+export type NewItem = Pick<
+  RecordItem,
+  'id' | 'priority' | 'group' | 'trace' | 'attemptsMax' | 'latestMs'
+> &
   Readonly<Traits> & {
     readonly chosen?: boolean | undefined;
     readonly ifExists?: 'replace' | 'replace-finished' | 'throw' | undefined;
@@ -306,6 +330,7 @@ function initItem(
   this.hasSteps = undefined;
   this.tickets = undefined;
   if (attemptsMax !== undefined) this.attemptsMax = attemptsMax;
+  if (push.latestMs !== undefined) this.latestMs = push.latestMs;
   Object.assign(this, traitsOf(push));
   if (ifExists === 'replace' || ifExists === 'replace-finished')
     this.generation = incarnation ?? `${pushedMs.toString(36)}-${sequence.toString(36)}`;

@@ -66,6 +66,7 @@ import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
 import { beginStopping } from './stopping.ts';
 import { delayOf, takeSuccessor } from './successors.ts';
+import { hasSameDefaults } from './tenant-state.ts';
 import { saveOutcome } from './tickets.ts';
 import { lanesChannel } from './version-lanes.ts';
 import { noteWorker } from './worker-policy.ts';
@@ -85,7 +86,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   readonly #stateKey: ByteString;
   readonly #tables: Readonly<Record<ItemState, ItemTable>>;
   readonly #channels: { readonly ready: string; readonly finished: string };
-  readonly #order: StartOrder;
+  readonly order: StartOrder;
   readonly #indexes = new Map<string, SortedSet>();
 
   private constructor(view: NativeView, name: ByteString) {
@@ -94,7 +95,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#stateKey = queueKey(name);
     this.#tables = itemTables(view.records, name);
     this.#channels = { ready: `ready/${name}`, finished: `finished/${name}` };
-    this.#order = new StartOrder(view, name);
+    this.order = new StartOrder(view, name);
   }
 
   static of(view: NativeView, name: ByteString): RecordLayout {
@@ -122,7 +123,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const hasSpared = isFinished(state) && this.state.spared?.[state];
     if (state !== 'waiting' && !hasSpared) return entries;
     const all = entries
-      .concat(read(hasSpared ? this.#index(state, true) : this.#order.fresh))
+      .concat(read(hasSpared ? this.#index(state, true) : this.order.fresh))
       .sort();
     return (reverse ? all.reverse() : all).slice(0, limit);
   }
@@ -192,20 +193,28 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   configure(settings: QueueSettings): void {
     const queue = this.#edit();
-    const limitBefore = queue.settings.groupConcurrency;
+    const before = queue.settings;
     if (queue.settings.paused && (queue.lanes ?? queue.deferred)) queue.resumedMs = this.view.nowMs;
     if (settings.keepCompleted && queue.settings.limitsIds)
       queue.settings = { ...queue.settings, limitsIds: undefined };
     queue.settings = { ...queue.settings, ...settings };
-    if (queue.settings.groupConcurrency !== limitBefore) {
-      this.#order.refreshRetrying(queue);
+    if (queue.settings.groupConcurrency !== before.groupConcurrency) {
+      this.order.refreshRetrying(queue);
       this.#refreshGroups(queue, startScan(this.view));
     }
+    if (queue.tenancy && !hasSameDefaults(before, queue.settings)) this.order.tenants.scan(queue);
     this.#maintain(queue);
   }
 
+  /** Makes a change to the queue's tenants or groups, which may let an item start. */
+  reorder(change: (queue: QueueState, order: StartOrder) => void): void {
+    const queue = this.#edit();
+    change(queue, this.order);
+    this.#notifyReady(queue);
+  }
+
   #refreshGroups(queue: QueueState, from: string): void {
-    const refresh = ({ group }: RecordItem) => this.#order.refresh(queue, group);
+    const refresh = (item: RecordItem) => this.order.refresh(queue, item);
     const rest = scanRunning(this, timerKinds.groupScan, from, refresh);
     if (rest !== queue.groupScan) queue.groupScan = rest;
   }
@@ -250,12 +259,12 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** The item that should start next, leaving out those that were running during a crash. */
   nextRegular(version = 0): RecordItem | undefined {
     const queue = this.state;
-    const id = this.#hasRoom(queue) ? this.#order.nextId(queue, version) : undefined;
+    const id = this.#hasRoom(queue) ? this.order.nextId(queue, version) : undefined;
     return id === undefined ? undefined : this.unfinished(id);
   }
 
   firstSuspect(skipsFullGroups = false, version = 0): RecordItem | undefined {
-    return this.#order.firstSuspect(
+    return this.order.firstSuspect(
       this.state,
       (id) => this.unfinished(id),
       skipsFullGroups,
@@ -264,14 +273,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   mayStart(suspect: RecordItem): boolean {
-    return this.#hasRoom(this.state) && this.#order.admitsSuspect(this.state, suspect.group);
+    return this.#hasRoom(this.state) && this.order.admitsSuspect(this.state, suspect);
   }
 
   #hasRoom(queue: Readonly<QueueState>): boolean {
     const { paused = false, concurrency = Number.POSITIVE_INFINITY } = queue.settings;
     if (paused || queue.groupScan !== undefined || queue.counts.running >= concurrency)
       return false;
-    return throttledUntil(queue, this.view.nowMs) === undefined;
+    return throttledUntil(queue.settings.rateLimit, queue.starts, this.view.nowMs) === undefined;
   }
 
   sizeOf(item: RecordItem): number {
@@ -282,9 +291,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const token = nextToken(this.view);
     item.by = storedInstance(by);
     noteWorker(item, policy);
+    if (this.state.tenancy !== undefined) this.order.tenants.noteStart(this.#edit(), item.tenant);
     this.assign(item, { lease, token, policy });
     const queue = this.#edit();
-    countStart(queue, this.view.nowMs);
+    countStart(queue.settings.rateLimit, queue.starts, this.view.nowMs);
     this.#wakeAfterThrottle(queue);
     return { id: item.id, token };
   }
@@ -378,9 +388,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   removeStaleEntry(state: ItemState, entry: string): void {
     const queue = this.#edit();
     this.#index(state).delete(entry);
-    if (state === 'waiting') this.#order.fresh.delete(entry);
+    if (state === 'waiting') this.order.fresh.delete(entry);
     queue.counts[state]--;
-    this.#order.refresh(queue);
+    this.order.refresh(queue, {});
   }
 
   /** Deletes an item. If it is unfinished, first move its successor and `result()` waiters. */
@@ -390,8 +400,11 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (item.deferredMs !== undefined) setDeferred(queue, item, undefined);
     if (!isFinished(item.state)) {
       setTimer(this, item);
-      this.#order.refresh(queue, item.group);
-    } else if (item.tickets !== undefined) saveOutcome(this.view, this.name, item);
+      this.order.refresh(queue, item);
+    } else {
+      if (item.tenant !== undefined) this.order.tenants.refresh(queue, item.tenant);
+      if (item.tickets !== undefined) saveOutcome(this.view, this.name, item);
+    }
     onItemRemoved(this, item);
     this.#tables[item.state].delete(item.id);
     deleteJournal(this, item);
@@ -451,6 +464,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#maintain(queue);
     const isUnused =
       queue.timerMs === undefined &&
+      !queue.tenancy?.count &&
       Object.keys(queue.settings).length === 0 &&
       itemStates.every((state) => queue.counts[state] === 0);
     if (!isUnused) return;
@@ -475,8 +489,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (!isFresh(item)) this.#index(state, item.isSpared).add(entryOf(item));
     if (item.isSpared) countSpared(queue, item, 1);
     if (item.awaitsBackup) countHeld(this, queue, item, 1);
-    this.#order.count(queue, item, 1);
-    this.#order.refresh(queue, item.group);
+    this.order.count(queue, item, 1);
+    this.order.refresh(queue, item);
     if (timeoutMs !== undefined || item.timerMs !== undefined) setTimer(this, item, timeoutMs);
     this.#notifyReady(queue);
   }
@@ -485,7 +499,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { state, claim } = item;
     queue.counts[state]--;
     if (!isFresh(item)) this.#index(state, item.isSpared).delete(entryOf(item));
-    this.#order.count(queue, item, -1);
+    this.order.count(queue, item, -1);
     if (item.isSuspect) item.isSuspect = undefined;
     if (item.isSetAside) item.isSetAside = undefined;
     if (item.awaitsBackup) {
@@ -508,7 +522,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   #wakeAfterThrottle(queue: QueueState): void {
-    const untilMs = throttledUntil(queue, this.view.nowMs);
+    const untilMs = throttledUntil(queue.settings.rateLimit, queue.starts, this.view.nowMs);
     if (untilMs !== undefined) armQueue(this, queue, untilMs);
   }
 

@@ -26,6 +26,9 @@ export const rescheduleItem = rule({
     checkFence(view, holding);
     const item = layout.unfinished(id);
     if (item === undefined || isUnseen(item, seen) || !isMovable(layout, item)) return false;
+    // Past its bound, the item would hold up every push of its id until the new time.
+    if (delayMs > 0 && view.nowMs + delayMs > (item.latestMs ?? Infinity))
+      item.latestMs = undefined;
     if (item.state === 'waiting') {
       if (delayMs > 0) layout.requeueInTurn(item, delayMs);
     } else if (delayMs > 0) layout.reindex(item, {}, delayMs);

@@ -108,7 +108,7 @@ export function applyRetention(items: Finished, queue: QueueState, state: Finish
     const removed = keepsId ? items.at(state, oldest) : undefined;
     items.removeEntry(state, oldest);
     if (keepsId && removed !== undefined && isChosen(items, removed)) {
-      keepId(items, removed.id, state, removed.sinceMs);
+      keepId(items, removed, state);
       armQueue(items, queue, Math.max(endsMs, nowMs + 1_000));
     }
   }

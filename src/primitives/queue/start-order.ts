@@ -1,6 +1,7 @@
 /**
- * Which waiting item starts next: the lowest priority number first, round-robin among groups of
- * equal priority, and push order within a group. Items without a group form one more group. It has
+ * Which waiting item starts next: the lowest priority number first, round-robin among the tenants
+ * (`tenant-order.ts`) and then the groups of equal priority, and push order within a group.
+ * Items without a group form one more group. It has
  * no concurrency limit, and an item in it goes to the back when its delay, backoff or sleep ends.
  *
  * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
@@ -9,27 +10,16 @@
  */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
-import { SortedSet } from '../records/sorted-set.ts';
+import { firstUnder, SortedSet } from '../records/sorted-set.ts';
 import type { NativeView } from '../view.ts';
+import { Adoption } from './adoption.ts';
+import { type Group, heldMark, type OrderIndexes, queueIndexes, slotsOf } from './order-indexes.ts';
 import { entryOf, idOfEntry, type QueueState, type RecordItem } from './queue-state.ts';
 import { turnsKey } from './suspect-turns.ts';
-import { firstUnder, type LaneGroup, VersionLanes } from './version-lanes.ts';
+import { TenantOrder } from './tenant-order.ts';
 
-interface Group extends LaneGroup {
-  running: number;
-  /**
-   * Items that have started and wait for a retry. With a `groupConcurrency` of 1 they block the
-   * group, which keeps it in order.
-   */
-  retrying: number;
-  /**
-   * The group's items that wait to run again after a crash. Together they reserve one of its slots.
-   */
-  suspects?: number;
-
-  /** The group's entry in the round-robin index (`#rotation`), while it may start an item. */
-  entry?: string | undefined;
-}
+/** Names a group. Without `group`, it is that of the ungrouped items. */
+export type GroupRef = Pick<RecordItem, 'group' | 'tenant'>;
 
 export const priorityMax = 2 ** 31 - 1;
 
@@ -42,12 +32,10 @@ const groupedLeafKeysMax = 16;
 const noPriority = sortable(priorityMax);
 /** No sortable number starts with it. */
 const rankMark = '~';
-/** Ends the entry of an item that awaits its backup, and so blocks its group. No id has it. */
-const heldMark = '/';
 const skippedSuspectsMax = 64;
 
 /**
- * Whether the item has no group or priority and has waited since its push. Such items start in the
+ * Whether the item has no tenant, group or priority and has waited since its push. Such items start in the
  * order in which they are listed, so one index serves both purposes.
  */
 export function isFresh(item: RecordItem): boolean {
@@ -56,6 +44,7 @@ export function isFresh(item: RecordItem): boolean {
     state === 'waiting' &&
     sinceMs === pushedMs &&
     group === undefined &&
+    item.tenant === undefined &&
     !priority &&
     !item.isSuspect &&
     !item.isSetAside &&
@@ -68,40 +57,39 @@ export class StartOrder {
    * The items for which {@link isFresh} holds. Entries are as in a state's index: see `entryOf`.
    */
   readonly fresh: SortedSet;
+  readonly tenants: TenantOrder;
+  /** The other waiting items without a tenant. */
+  readonly tenantless: OrderIndexes;
+  readonly adoption: Adoption;
   readonly #records: Records;
-  readonly #groupPrefix: ByteString;
-  /** The other waiting items. Entries: group, `/`, priority, sequence, id. */
-  readonly #ready: SortedSet;
   /**
-   * The groups that may start an item. Entries: priority of the first item, round-robin turn,
-   * group.
+   * The groups that have items waiting to run again, after a failure or a crash, or for newer code.
+   * Entries: group and, if it has one, `/` and its tenant.
    */
-  readonly #rotation: SortedSet;
-  /** The groups that have items waiting to run again, after a failure or a crash, or for newer code. */
   readonly #retrying: SortedSet;
-  /**
-   * Items waiting to run again after a crash. Entries: priority, sequence, id. Since release 0.5
-   * they start with `rankMark` and the rank.
-   */
-  readonly #suspects: SortedSet;
   readonly #turnsKey: ByteString;
-  readonly #lanes: VersionLanes;
   readonly #view: NativeView;
   /** The group used last. Reusing its key saves building and hashing a string per access. */
-  #last: { readonly name: ByteString; readonly key: ByteString } | undefined;
+  #last: (GroupRef & { readonly key: ByteString }) | undefined;
 
   constructor(view: NativeView, queue: ByteString) {
     const { records } = view;
     this.#view = view;
     this.#records = records;
-    this.#groupPrefix = `#group/${queue}/`;
     this.fresh = new SortedSet(records, `#fresh/${queue}`);
-    this.#ready = new SortedSet(records, `#ready/${queue}`);
-    this.#rotation = new SortedSet(records, `#rotation/${queue}`);
+    this.tenants = new TenantOrder(view, queue);
+    this.tenantless = queueIndexes(records, queue);
+    this.adoption = new Adoption(view, queue, this.tenantless);
     this.#retrying = new SortedSet(records, `#retrying/${queue}`);
-    this.#suspects = new SortedSet(records, `#suspects/${queue}`);
     this.#turnsKey = turnsKey(queue);
-    this.#lanes = new VersionLanes(records, queue);
+  }
+
+  indexesOf(tenant: ByteString | undefined): OrderIndexes {
+    return tenant === undefined ? this.tenantless : this.tenants.indexes(tenant);
+  }
+
+  group({ group = '', tenant }: GroupRef): Group | undefined {
+    return this.#records.get(this.#keyOf(this.indexesOf(tenant), group));
   }
 
   /** @param skipsFullGroups prefers one of the next few suspects if the first one's group is full */
@@ -116,20 +104,22 @@ export class StartOrder {
     const itemOf = (each: string) =>
       load(each.slice(each.startsWith(rankMark) ? 1 + 3 * sortableLength : 2 * sortableLength));
     const first = itemOf(entry);
-    if (!skipsFullGroups || this.admitsSuspect(queue, first?.group)) return first;
+    if (!skipsFullGroups || this.admitsSuspect(queue, first)) return first;
     for (const each of this.#firstSuspects(queue, version, 1 + skippedSuspectsMax).slice(1)) {
       const item = itemOf(each);
-      if (this.admitsSuspect(queue, item?.group)) return item;
+      if (this.admitsSuspect(queue, item)) return item;
       if (this.#view.isOverBudget) break;
     }
     return first;
   }
 
   #firstSuspects(queue: Readonly<QueueState>, version: number, limit: number): string[] {
-    const entries = this.#suspects.slice('', limit);
-    if (queue.lanes === undefined) return entries;
+    const { suspects, lanes } = this.tenantless;
+    const entries = suspects.slice('', limit);
+    if (queue.lanes === undefined && !queue.tenancy?.suspects) return entries;
     return entries
-      .concat(this.#lanes.firstSuspects(queue, version, limit))
+      .concat(lanes.firstSuspects(queue, version, limit))
+      .concat(queue.tenancy?.suspects ? this.tenants.firstSuspects(queue, version, limit) : [])
       .sort()
       .slice(0, limit);
   }
@@ -138,29 +128,53 @@ export class StartOrder {
    * Whether the group's concurrency limit lets one of its suspects (items retried after a crash)
    * start.
    */
-  admitsSuspect({ settings }: Readonly<QueueState>, name: ByteString | undefined): boolean {
-    if (name === undefined || settings.groupConcurrency === undefined) return true;
-    return this.#records.get<Group>(this.#groupPrefix + name)!.running < settings.groupConcurrency;
+  admitsSuspect({ settings }: Readonly<QueueState>, item: GroupRef | undefined): boolean {
+    if (item?.group === undefined || settings.groupConcurrency === undefined) return true;
+    return this.group(item)!.running < settings.groupConcurrency;
+  }
+
+  /**
+   * Whether an item that the indexes offer must wait after all: its tenant's default limit was lowered, or an
+   * older item without a tenant has become due. Its group then needs a refresh.
+   */
+  isStale(queue: Readonly<QueueState>, item: RecordItem): boolean {
+    const { tenant, group = '', isSuspect, sequence } = item;
+    if (tenant === undefined) return false;
+    if (!this.tenants.admits(queue, tenant, isSuspect)) return true;
+    return !isSuspect && this.adoption.holds(queue, group, sequence);
   }
 
   /** @param version the highest lane to consider */
   nextId(queue: Readonly<QueueState>, version: number): ByteString | undefined {
     if (this.#isAllFresh(queue))
       return queue.counts.waiting === 0 ? undefined : idOfEntry(this.fresh.first()!);
-    let next = this.#head();
-    if (queue.lanes !== undefined)
-      for (const head of this.#lanes.heads(queue, version))
-        if (next === undefined || head < next) next = head;
+    let next = this.head(queue, undefined, version);
+    if (queue.tenancy !== undefined) {
+      const [turn] = this.tenants.next(queue, version, 1);
+      const ownTurn = next && next.slice(0, sortableLength) + sortable(queue.tenancy.turn);
+      if (turn !== undefined && (ownTurn === undefined || turn < ownTurn))
+        next = this.head(queue, turn.slice(2 * sortableLength), version);
+    }
     return next?.slice(3 * sortableLength);
   }
 
-  /** The next item outside the lanes, as its priority, turn, sequence and id. */
-  #head(): string | undefined {
-    const turn = this.#rotation.first();
+  /** The next item of a tenant, or without one, as its priority, turn, sequence and id. */
+  head(queue: Readonly<QueueState>, tenant: ByteString | undefined, version: number) {
+    const indexes = this.indexesOf(tenant);
+    let next = this.#head(indexes);
+    if (queue.lanes !== undefined)
+      for (const head of indexes.lanes.heads(queue, version))
+        if (next === undefined || head < next) next = head;
+    return next;
+  }
+
+  /** Leaves out the lanes. */
+  #head(indexes: OrderIndexes): string | undefined {
+    const turn = indexes.rotation.first();
     if (turn === undefined) return undefined;
     const name = turn.slice(2 * sortableLength);
-    const ready = this.#firstReady(name);
-    const fresh = name === '' ? this.fresh.first() : undefined;
+    const ready = firstUnder(indexes.ready, `${name}/`);
+    const fresh = name === '' && indexes.tenant === undefined ? this.fresh.first() : undefined;
     const isFreshFirst =
       fresh !== undefined &&
       (ready === undefined || noPriority + fresh.slice(sortableLength) < ready);
@@ -171,7 +185,9 @@ export class StartOrder {
 
   /** Records that an item enters (1) or leaves (-1) its state. Follow it with `refresh`. */
   count(queue: QueueState, item: RecordItem, change: 1 | -1): void {
-    const { state, group: name = '', priority = 0 } = item;
+    const { state, tenant, group: name = '', priority = 0 } = item;
+    const indexes = this.indexesOf(tenant);
+    if (tenant !== undefined) this.tenants.count(queue, tenant, item, change);
     if (item.isSetAside)
       queue.lanes!.find(({ version }) => version === item.version)!.count += change;
     if (isFresh(item)) {
@@ -181,59 +197,80 @@ export class StartOrder {
       const rank = item.suspicion === undefined ? '' : rankMark + sortable(item.suspicion.rank);
       const entry = rank + sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
       const [index, lane] = item.isSetAside
-        ? [this.#lanes.suspects, sortable(item.version!)]
-        : [this.#suspects, ''];
+        ? [indexes.lanes.suspects, sortable(item.version!)]
+        : [indexes.suspects, ''];
       if (change === 1) index.add(lane + entry);
       else index.delete(lane + entry);
-      if (this.#suspects.isEmpty && (queue.lanes === undefined || this.#lanes.suspects.isEmpty))
-        this.#records.delete(this.#turnsKey);
-      const group = this.#edit(queue, name);
+      if (!this.#hasSuspects(queue)) this.#records.delete(this.#turnsKey);
+      const group = this.#edit(queue, indexes, name);
       group.suspects = (group.suspects ?? 0) + change;
-      this.#noteRetrying(name, group);
+      this.#noteRetrying(indexes, name, group);
     } else if (item.isSetAside) {
       const place = sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
-      this.#lanes.count(name, this.#edit(queue, name), item.version!, place, change);
+      indexes.lanes.count(name, this.#edit(queue, indexes, name), item.version!, place, change);
     } else if (state === 'waiting') {
       if (item.awaitsBackup && item.group === undefined) return;
       const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}${item.awaitsBackup ? heldMark : ''}`;
       const isScattered = name !== '' && this.#view.has('small-group-pages');
-      if (change === 1) this.#ready.add(entry, isScattered ? groupedLeafKeysMax : undefined);
-      else this.#ready.delete(entry);
+      if (change === 1) indexes.ready.add(entry, isScattered ? groupedLeafKeysMax : undefined);
+      else indexes.ready.delete(entry);
     } else if (state === 'running') {
-      const group = this.#edit(queue, name);
+      const group = this.#edit(queue, indexes, name);
       group.running += change;
       // Starting an item sends its group to the back of the rotation, unless it is the only group.
-      if (change === 1 && queue.groups > 1) group.turn = ++queue.sequence;
+      if (change === 1 && (queue.groups > 1 || tenant !== undefined)) group.turn = ++queue.sequence;
+      if (change === 1 && queue.tenancy && tenant === undefined)
+        group.latestSequence = item.sequence;
     } else if (state === 'delayed' && item.startedMs !== undefined) {
-      const group = this.#edit(queue, name);
+      const group = this.#edit(queue, indexes, name);
       group.retrying += change;
-      this.#noteRetrying(name, group);
+      this.#noteRetrying(indexes, name, group);
     }
   }
 
-  #noteRetrying(name: ByteString, { retrying, suspects = 0, lanes }: Group): void {
-    if (retrying + suspects > 0 || lanes !== undefined) this.#retrying.add(name);
-    else this.#retrying.delete(name);
+  #hasSuspects({ lanes, tenancy }: QueueState): boolean {
+    if (tenancy?.suspects || !this.tenantless.suspects.isEmpty) return true;
+    return lanes !== undefined && !this.tenantless.lanes.suspects.isEmpty;
+  }
+
+  #noteRetrying({ tenant }: OrderIndexes, name: ByteString, group: Group): void {
+    const { retrying, suspects = 0, lanes } = group;
+    const entry = tenant === undefined ? name : `${name}/${tenant}`;
+    if (retrying + suspects > 0 || lanes !== undefined) this.#retrying.add(entry);
+    else this.#retrying.delete(entry);
   }
 
   /** Applies a changed `groupConcurrency` to the groups that wait for a retry. */
   refreshRetrying(queue: QueueState): void {
     const { delayed, waiting } = queue.counts;
-    for (const name of this.#retrying.slice('', delayed + waiting)) this.refresh(queue, name);
+    for (const entry of this.#retrying.slice('', delayed + waiting)) {
+      const [group, tenant] = entry.split('/');
+      this.refresh(queue, { group, tenant });
+    }
   }
 
-  /** Adds the group to the round-robin index if it may start an item, and otherwise removes it. */
-  refresh(queue: QueueState, name: ByteString = ''): void {
-    const group = this.#edit(queue, name);
-    const priority = this.#firstPriority(queue, name);
+  /** Adds the group, and its tenant, to the round-robin if it may start an item, and otherwise removes it. */
+  refresh(queue: QueueState, { group: name = '', tenant }: GroupRef): void {
+    this.#refreshGroup(queue, this.indexesOf(tenant), name);
+    if (tenant !== undefined) this.tenants.refresh(queue, tenant);
+    else if (queue.tenancy !== undefined && name !== '')
+      for (const each of this.adoption.released(queue, name))
+        this.refresh(queue, { group: name, tenant: each });
+  }
+
+  #refreshGroup(queue: QueueState, indexes: OrderIndexes, name: ByteString): void {
+    const { tenant, rotation } = indexes;
+    const group = this.#edit(queue, indexes, name);
+    const priority = this.#firstPriority(queue, indexes, name);
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
-    const reserved = group.suspects ? 1 : 0;
-    const used = group.running + reserved + (limit === 1 ? group.retrying : 0);
-    const isHeld = queue.awaitingBackup !== undefined && this.#firstReady(name)?.endsWith(heldMark);
-    const hasRoom = !isHeld && (limit === undefined || used < limit);
+    const isBehind = tenant !== undefined && this.adoption.refresh(queue, indexes, name, group);
+    const isHeld =
+      queue.awaitingBackup !== undefined &&
+      firstUnder(indexes.ready, `${name}/`)?.endsWith(heldMark);
+    const hasRoom = !isBehind && !isHeld && (limit === undefined || slotsOf(group, limit) < limit);
     if (group.lanes !== undefined) {
-      this.#lanes.refresh(name, group, hasRoom);
-      this.#noteRetrying(name, group);
+      indexes.lanes.refresh(name, group, hasRoom);
+      this.#noteRetrying(indexes, name, group);
     }
     const isBehindLane = limit === 1 && group.lanes !== undefined;
     const entry =
@@ -241,17 +278,13 @@ export class StartOrder {
         ? priority + sortable(group.turn) + name
         : undefined;
     if (entry !== group.entry) {
-      if (entry !== undefined) this.#rotation.add(entry);
-      if (group.entry !== undefined) this.#rotation.delete(group.entry);
+      if (entry !== undefined) rotation.add(entry);
+      if (group.entry !== undefined) rotation.delete(group.entry);
       group.entry = entry;
     }
-    if (
-      priority === undefined &&
-      group.running + group.retrying + reserved === 0 &&
-      group.lanes === undefined
-    ) {
-      this.#records.delete(this.#groupPrefix + name);
-      queue.groups--;
+    if (priority === undefined && slotsOf(group, 1) === 0 && group.lanes === undefined) {
+      this.#records.delete(this.#keyOf(indexes, name));
+      if (tenant === undefined) queue.groups--;
     }
   }
 
@@ -265,25 +298,26 @@ export class StartOrder {
   }
 
   /** The priority of the group's next item, if it has one. */
-  #firstPriority(queue: Readonly<QueueState>, name: ByteString): string | undefined {
+  #firstPriority(queue: Readonly<QueueState>, indexes: OrderIndexes, name: ByteString) {
+    const hasFresh = name === '' && indexes.tenant === undefined;
     if (this.#isAllFresh(queue))
-      return name === '' && queue.counts.waiting > 0 ? noPriority : undefined;
-    const priority = this.#firstReady(name)?.slice(0, sortableLength);
-    if (name !== '' || this.fresh.isEmpty) return priority;
+      return hasFresh && queue.counts.waiting > 0 ? noPriority : undefined;
+    const priority = firstUnder(indexes.ready, `${name}/`)?.slice(0, sortableLength);
+    if (!hasFresh || this.fresh.isEmpty) return priority;
     return priority !== undefined && priority < noPriority ? priority : noPriority;
   }
 
-  /** The group's first entry in `#ready`, with the group prefix removed. */
-  #firstReady(name: ByteString): string | undefined {
-    return firstUnder(this.#ready, `${name}/`);
+  #keyOf({ tenant, groupPrefix }: OrderIndexes, group: ByteString): ByteString {
+    if (this.#last?.group !== group || this.#last.tenant !== tenant)
+      this.#last = { group, tenant, key: groupPrefix + group };
+    return this.#last.key;
   }
 
-  #edit(queue: QueueState, name: ByteString): Group {
-    if (this.#last?.name !== name) this.#last = { name, key: this.#groupPrefix + name };
-    const { key } = this.#last;
+  #edit(queue: QueueState, indexes: OrderIndexes, name: ByteString): Group {
+    const key = this.#keyOf(indexes, name);
     const known = this.#records.edit<Group | undefined>(key);
     if (known !== undefined) return known;
-    queue.groups++;
+    if (indexes.tenant === undefined) queue.groups++;
     const group = { running: 0, retrying: 0, turn: ++queue.sequence, entry: undefined };
     return this.#records.set<Group>(key, group);
   }

@@ -1,17 +1,25 @@
 /**
- * A queue's rate limit, as a sliding window: no span of `perMs` has more than `points` starts. Starts
- * within 1 % of the window share a bucket, which expires with its last start.
+ * The rate limit of a queue or a tenant, as a sliding window: no span of `perMs` has more than `points` starts.
+ * Starts within 1 % of the window share a bucket, which expires with its last start.
  */
-import type { QueueState } from './queue-state.ts';
+import type { QueueSettings, QueueState } from './queue-state.ts';
 
-/** When the next item may start, or undefined if it may start now. */
+type Rate = QueueSettings['rateLimit'];
+type Starts = QueueState['starts'];
+
+/**
+ * When the next item may start, or undefined if it may start now.
+ * @param reserved how many of the points must stay unused
+ */
 export function throttledUntil(
-  { settings, starts }: QueueState,
+  rate: Rate,
+  starts: Starts,
   nowMs: number,
+  reserved = 0,
 ): number | undefined {
-  if (settings.rateLimit === undefined) return undefined;
-  const { points, perMs } = settings.rateLimit;
-  let used = 0;
+  if (rate === undefined) return undefined;
+  const { points, perMs } = rate;
+  let used = reserved;
   for (let at = starts.length - 1; at >= 0 && starts[at]!.lastMs + perMs > nowMs; at--) {
     used += starts[at]!.count;
     if (used >= points) return starts[at]!.lastMs + perMs;
@@ -19,9 +27,9 @@ export function throttledUntil(
   return undefined;
 }
 
-export function countStart({ settings, starts }: QueueState, nowMs: number): void {
-  if (settings.rateLimit === undefined) return;
-  const { perMs } = settings.rateLimit;
+export function countStart(rate: Rate, starts: Starts, nowMs: number): void {
+  if (rate === undefined) return;
+  const { perMs } = rate;
   while (starts.length > 0 && starts[0]!.lastMs + perMs <= nowMs) starts.shift();
   const last = starts.at(-1);
   if (last === undefined || nowMs - last.firstMs > perMs / 100) {
@@ -33,7 +41,7 @@ export function countStart({ settings, starts }: QueueState, nowMs: number): voi
 }
 
 /** Takes back a start that did no work. */
-export function refundStart({ starts }: QueueState, atMs: number): void {
+export function refundStart(starts: Starts, atMs: number): void {
   const bucket = starts.find(({ firstMs, lastMs }) => firstMs <= atMs && atMs <= lastMs);
   if (bucket !== undefined && bucket.count > 0) bucket.count--;
 }

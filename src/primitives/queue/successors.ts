@@ -17,9 +17,9 @@ export interface StoredPush extends NewItem {
 export interface Successor extends StoredPush, Pick<RecordItem, 'tickets'> {}
 
 export function storedPush({ nowMs }: NativeView, push: NewItem, delayMs: number): StoredPush {
-  const { id, priority, group, attemptsMax, ifExists } = push;
+  const { id, priority, group, attemptsMax, ifExists, latestMs } = push;
   const [trace, dueMs] = [storedTrace(push.trace), nowMs + delayMs];
-  return { id, priority, group, trace, attemptsMax, ifExists, dueMs, ...traitsOf(push) };
+  return { id, priority, group, trace, attemptsMax, ifExists, dueMs, latestMs, ...traitsOf(push) };
 }
 
 export function delayOf({ nowMs }: NativeView, { dueMs }: StoredPush): number {
@@ -44,6 +44,14 @@ export function setSuccessor(
   const successor = { ...storedPush(view, push, delayMs), tickets };
   view.records.set<Successor>(keyOf(queue, push.id), successor, body.slice());
   item.hasSuccessor = true;
+}
+
+export function successorOf(
+  { records }: NativeView,
+  queue: ByteString,
+  item: RecordItem,
+): Readonly<Successor> | undefined {
+  return item.hasSuccessor ? records.get<Successor>(keyOf(queue, item.id)) : undefined;
 }
 
 export function editSuccessor(

@@ -4,8 +4,7 @@
  * run it. The stored layout must stay compatible.
  */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
-import type { Records } from '../records/records.ts';
-import { SortedSet } from '../records/sorted-set.ts';
+import { firstUnder, type Index } from '../records/sorted-set.ts';
 import type { QueueState } from './queue-state.ts';
 
 export interface LaneGroup {
@@ -18,16 +17,21 @@ export const lanesChannel = (queue: ByteString): string => `lanes/${queue}`;
 
 export class VersionLanes {
   /** Entries: group, `/`, version, priority, sequence, id. */
-  readonly #ready: SortedSet;
+  readonly #ready: Index;
   /** Entries: version, priority of the first item, turn, group. */
-  readonly #rotation: SortedSet;
+  readonly rotation: Index;
   /** Entries: version, and then as for other suspects. */
-  readonly suspects: SortedSet;
+  readonly suspects: Index;
 
-  constructor(records: Records, queue: ByteString) {
-    this.#ready = new SortedSet(records, `#lane-ready/${queue}`);
-    this.#rotation = new SortedSet(records, `#lane-rotation/${queue}`);
-    this.suspects = new SortedSet(records, `#lane-suspects/${queue}`);
+  constructor(ready: Index, rotation: Index, suspects: Index) {
+    this.#ready = ready;
+    this.rotation = rotation;
+    this.suspects = suspects;
+  }
+
+  /** The group's first item in a lane, as its priority, sequence and id. */
+  first(name: ByteString, lane: string): string | undefined {
+    return firstUnder(this.#ready, `${name}/${lane}`);
   }
 
   /** @param place the item's priority, sequence and id */
@@ -42,12 +46,12 @@ export class VersionLanes {
   refresh(name: ByteString, group: LaneGroup, hasRoom: boolean): void {
     const left = group.lanes!.filter((lane) => {
       const version = sortable(lane.version);
-      const priority = firstUnder(this.#ready, `${name}/${version}`)?.slice(0, sortableLength);
+      const priority = this.first(name, version)?.slice(0, sortableLength);
       const entry =
         priority && hasRoom ? version + priority + sortable(group.turn) + name : undefined;
       if (entry !== lane.entry) {
-        if (entry !== undefined) this.#rotation.add(entry);
-        if (lane.entry !== undefined) this.#rotation.delete(lane.entry);
+        if (entry !== undefined) this.rotation.add(entry);
+        if (lane.entry !== undefined) this.rotation.delete(lane.entry);
         lane.entry = entry;
       }
       return priority !== undefined;
@@ -58,9 +62,9 @@ export class VersionLanes {
   /** The next item of each lane up to this version, as its priority, turn, sequence and id. */
   heads(queue: Readonly<QueueState>, version: number): string[] {
     return lanesUpTo(queue, version).flatMap((lane) => {
-      const turn = firstUnder(this.#rotation, lane);
+      const turn = firstUnder(this.rotation, lane);
       if (turn === undefined) return [];
-      const place = firstUnder(this.#ready, `${turn.slice(2 * sortableLength)}/${lane}`)!;
+      const place = this.first(turn.slice(2 * sortableLength), lane)!;
       return turn.slice(0, 2 * sortableLength) + place.slice(sortableLength);
     });
   }
@@ -75,14 +79,9 @@ export class VersionLanes {
   }
 }
 
-function lanesUpTo({ lanes = [] }: Readonly<QueueState>, max: number): string[] {
+/** The lanes that have items, each as the start of its entries. */
+export function lanesUpTo({ lanes = [] }: Readonly<QueueState>, max: number): string[] {
   return lanes.flatMap(({ version, count }) =>
     count > 0 && version <= max ? sortable(version) : [],
   );
-}
-
-/** The first entry with a prefix, without it. */
-export function firstUnder(set: SortedSet, prefix: string): string | undefined {
-  const entry = set.first(prefix);
-  return entry?.startsWith(prefix) ? entry.slice(prefix.length) : undefined;
 }

@@ -1,4 +1,5 @@
 /** The store operations that workers use: claim items, report progress and end an attempt. */
+import { newerOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, toText } from '../byte-string.ts';
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
@@ -183,6 +184,7 @@ export const claimItems = rule({
           trace,
           generation,
           cuts,
+          group: item.group,
           formerId: item.formerId,
           isChecked: item.isChecked,
           hasStepKeys: item.hasStepKeys,
@@ -211,6 +213,11 @@ function nextFor(
     claimed.drained = choice.item === undefined;
     if (choice.item === undefined || !(layout instanceof RecordLayout)) return choice;
     const item = choice.item as RecordItem;
+    if (item.tenant !== undefined && layout.order.isStale(layout.state, item)) {
+      layout.reorder((queue, order) => order.refresh(queue, item));
+      if (layout.view.isOverBudget) return { item: undefined };
+      continue;
+    }
     if (request.backedUp !== undefined && holdBack(layout, item)) {
       claimed.held = (claimed.held ?? 0) + 1;
       if (claimed.held >= movesMax || layout.view.isOverBudget) return { item: undefined };
@@ -237,7 +244,7 @@ export const completeItem = rule({
   name: 'complete',
   since: 'always',
   args: completionShape,
-  needs: ({ claim, changes }) => featureOfClaim(claim) ?? featureOfChanges(changes),
+  needs: ({ claim, changes }) => newerOf(featureOfClaim(claim), featureOfChanges(changes)),
   isEssential: () => true,
   run: (view, args, blobs): boolean => completeClaim(view, args, blobs),
 });

@@ -171,6 +171,58 @@ export class SortedSet {
   }
 }
 
+/** A sorted set, or a part of one. */
+export type Index = Pick<SortedSet, 'isEmpty' | 'first' | 'slice' | 'sliceBack' | 'add' | 'delete'>;
+
+/** The entries of a set that have a prefix, without it. Small sets can share a record this way. */
+export class Subset implements Index {
+  readonly #set: Index;
+  readonly #prefix: string;
+
+  constructor(set: Index, prefix: string) {
+    this.#set = set;
+    this.#prefix = prefix;
+  }
+
+  get isEmpty(): boolean {
+    return this.first() === undefined;
+  }
+
+  first(after = ''): string | undefined {
+    const entry = this.#set.first(this.#prefix + after);
+    return entry?.startsWith(this.#prefix) ? entry.slice(this.#prefix.length) : undefined;
+  }
+
+  slice(after: string, limit: number): string[] {
+    return this.#own(this.#set.slice(this.#prefix + after, limit));
+  }
+
+  sliceBack(before: string, limit: number): string[] {
+    return this.#own(this.#set.sliceBack(this.#prefix + before, limit));
+  }
+
+  add(entry: string, leafKeysMax?: number): void {
+    this.#set.add(this.#prefix + entry, leafKeysMax);
+  }
+
+  delete(entry: string): void {
+    this.#set.delete(this.#prefix + entry);
+  }
+
+  #own(entries: readonly string[]): string[] {
+    const prefix = this.#prefix;
+    return entries
+      .filter((each) => each.startsWith(prefix))
+      .map((each) => each.slice(prefix.length));
+  }
+}
+
+/** The first entry with a prefix, without it. */
+export function firstUnder(set: Index, prefix: string): string | undefined {
+  const entry = set.first(prefix);
+  return entry?.startsWith(prefix) ? entry.slice(prefix.length) : undefined;
+}
+
 /** The number of keys that are not greater than `entry`. */
 function upperBound(keys: readonly string[], entry: string): number {
   let high = keys.length;

@@ -23,6 +23,9 @@ export const timerKinds = {
   ticket: 'w',
   notices: 'n',
   output: 'O',
+  tenant: 'T',
+  tenantScan: 'S',
+  adoption: 'A',
 } as const;
 export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
 

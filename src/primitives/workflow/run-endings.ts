@@ -1,5 +1,6 @@
 /** The store operations that end a run with steps, and account for the events that it has not consumed. */
 
+import { newerOf } from '../../base/behaviours.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { applyChanges, changesShape } from '../changes.ts';
 import { checkLength, resultLengthMax } from '../queue/item-texts.ts';
@@ -52,7 +53,7 @@ export const completeRun = rule({
   name: 'run-complete',
   since,
   args: is.object({ ...endingFields, claim: writingClaimShape, result: is.optional(is.text) }),
-  needs: ({ claim, changes }) => featureOfClaim(claim) ?? featureOfTraits(changes?.pushes),
+  needs: ({ claim, changes }) => newerOf(featureOfClaim(claim), featureOfTraits(changes?.pushes)),
   isEssential: () => true,
   run(view, args, blobs): boolean | Unconsumed {
     const { queue, claim, result, changes } = args;

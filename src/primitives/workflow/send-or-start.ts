@@ -5,6 +5,7 @@
 
 import { assert } from '../../base/assert.ts';
 import { checkFence, fenceShape } from '../fence.ts';
+import { admitPushes } from '../queue/admission.ts';
 import { hasFailedByWaiting } from '../queue/lifecycle.ts';
 import { openNativeQueue } from '../queue/open-queue.ts';
 import { checkPush, featureOfTraits, type Push, push, pushShape } from '../queue/push.ts';
@@ -66,13 +67,18 @@ export class SendOrStart {
     checkInboxSize(known.id, count, inherited.reduce(addEventSize, addedSize), remedy);
   }
 
-  /** Returns whether it has started a run. */
-  start(ifFailed: 'replace' | 'wait'): boolean {
+  /** Whether {@link SendOrStart.start} would start a run. */
+  starts(ifFailed: 'replace' | 'wait'): boolean {
     if (this.events.length === 0) return false;
     const known = this.#layout.find(this.#start.id);
     const awaitsRetry =
       known?.state === 'failed' && (ifFailed === 'wait' || hasFailedByWaiting(known));
-    if (known !== undefined && (awaitsRetry || !isFinished(known.state))) return false;
+    return known === undefined || (!awaitsRetry && isFinished(known.state));
+  }
+
+  /** Returns whether it has started a run. */
+  start(ifFailed: 'replace' | 'wait'): boolean {
+    if (!this.starts(ifFailed)) return false;
     push(this.#view, this.#start, this.#body, 'sender');
     return true;
   }
@@ -129,6 +135,7 @@ export const sendOrStart = rule({
     const send = new SendOrStart(layout.view, start, blobs[0]!);
     send.events.push(args);
     send.check();
+    admitPushes(view, [start], !send.starts('wait'));
     if (send.events.length === 0) return 'repeated';
     checkEvents(view, send.events);
     view.requireSpace();

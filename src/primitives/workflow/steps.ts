@@ -3,6 +3,7 @@
  * instead of repeating work.
  */
 
+import { newerOf } from '../../base/behaviours.ts';
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import { outputOnResult } from '../output/item-events.ts';
@@ -103,9 +104,9 @@ export const recordStep = rule({
   since: 'always',
   args: recordShape,
   needs({ claim, step, caught, supersedes, changes, rivals, exact }) {
-    if (claim.appends !== undefined) return 'output';
-    if (exact !== undefined) return 'exact-results';
     const ofTraits = featureOfTraits(changes?.pushes);
+    if (claim.appends !== undefined) return newerOf('output', ofTraits);
+    if (exact !== undefined) return newerOf('exact-results', ofTraits);
     if (ofTraits !== undefined) return ofTraits;
     if (rivals !== undefined) return 'branches';
     return featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes);

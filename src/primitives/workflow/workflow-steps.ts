@@ -3,6 +3,7 @@
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
+import { admitPushes } from '../queue/admission.ts';
 import { incarnationOf } from '../queue/incarnation.ts';
 import { checkLength, storedInstance } from '../queue/item-texts.ts';
 import { backoffShape } from '../queue/item-traits.ts';
@@ -253,6 +254,7 @@ export const invokeChild = rule({
       return copyOf(known);
     requireBlobs(blobs, 1);
     checkPush(view, given);
+    admitPushes(view, [given], true);
     if (known === undefined) checkRoom(layout, item, 'steps', sizeOfRef(ref));
     view.requireSpace(true);
     const isRerun = earlier?.queue === given.queue;

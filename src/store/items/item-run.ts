@@ -42,6 +42,10 @@ export interface ItemRun<GivenChunk = unknown> extends Run {
   readonly id: string;
   /** The `name` that the item was pushed with. */
   readonly name?: string | undefined;
+  /** The `tenant` that the item was pushed with. */
+  readonly tenant: string | undefined;
+  /** The `group` that the item was pushed with. */
+  readonly group: string | undefined;
   /** 1 for the first attempt. */
   readonly attempt: number;
   /** How many attempts the item has: its own `attempts`, or else the queue's. May be Infinity. */

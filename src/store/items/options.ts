@@ -7,6 +7,7 @@ import {
   wireCount,
   wireDuration,
 } from '../../base/check-number.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readOptions, readValue, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import { defaultOutputRetention } from '../../primitives/output/shelves.ts';
@@ -29,7 +30,8 @@ import type { ItemOptions } from '../writes/item-options.ts';
 
 /**
  * Options of a queue. Retry options apply to the workers of this object, and to its pushes. The limits and retentions are
- * stored with the queue on its first `push()` or `work()`, and stay until they are set again.
+ * stored with the queue on its first `push()` or `work()`, and stay until they are set again. A push never
+ * replaces one that a worker has stored.
  */
 export interface QueueOptions<Chunk = unknown, GivenChunk = unknown> {
   /** How long an attempt may run without progress before it fails. May be Infinity. Default one hour. */
@@ -67,6 +69,8 @@ export interface QueueOptions<Chunk = unknown, GivenChunk = unknown> {
   readonly groupConcurrency?: number;
   /** At most `points` starts in any `perMs`, across all instances. Default: no limit. */
   readonly rateLimit?: { readonly points: number; readonly perMs: number };
+  /** The limits of each tenant, unless `tenant().set()` overrides them. Each push then needs a `tenant`. Default: none. */
+  readonly tenants?: TenantLimits;
   /** Retention of completed items, and of cancelled ones. Default 10,000 items, 24 hours and 32 MiB. */
   readonly keepCompleted?: Retention;
   /** Retention of failed items. Default: until they are retried or discarded. */
@@ -77,6 +81,16 @@ export interface QueueOptions<Chunk = unknown, GivenChunk = unknown> {
   readonly keepOutput?: Retention;
   /** Has no effect: every queue has `schedules`. Default true. @hidden */
   readonly schedules?: true;
+}
+
+/** The limits of one tenant in one queue, across all instances. Infinity lifts a limit. */
+export interface TenantLimits {
+  /** At most `points` starts in any `perMs`. Default: no limit. */
+  readonly rateLimit?: { readonly points: number; readonly perMs: number };
+  /** The most items that run at once. Default Infinity. */
+  readonly concurrency?: number;
+  /** The most unfinished items. A push beyond it throws `tenant-full`. Default Infinity. */
+  readonly sizeMax?: number;
 }
 
 /** Options of `push()`. */
@@ -104,6 +118,11 @@ export const pushIdChoices = ['payload', 'position'] as const;
 const backoffs = ['fixed', 'exponential'] as const;
 const rateNames = { points: 'number', perMs: 'number', max: 'number', duration: 'number' };
 
+export const tenantLimitNames: NamesOf<TenantLimits> = {
+  rateLimit: readRate,
+  concurrency: 'number',
+  sizeMax: 'number',
+};
 export const queueOptionNames: NamesOf<QueueOptions> = {
   visibilityMs: 'number',
   attempts: 'number',
@@ -118,6 +137,7 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   concurrency: 'number',
   groupConcurrency: 'number',
   rateLimit: readRate,
+  tenants: tenantLimitNames,
   keepCompleted: retentionNames,
   keepFailed: retentionNames,
   output: true,
@@ -126,12 +146,14 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
   delayMs: 'number',
+  delayMaxMs: 'number',
   runAt: readTime,
   ifExists: ['ignore', 'replace', 'replace-finished', 'throw'],
   attempts: 'number',
   id: readId,
   priority: 'number',
   group: readId,
+  tenant: (name, given) => (given === null ? null : readId(name, given)),
   name: 'text',
   retryMs: 'number',
   backoff: backoffs,
@@ -154,6 +176,8 @@ export interface QueueConfig {
   readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
   readonly outputFormat: Format<unknown>;
+  /** Whether the option `tenants` is set. */
+  readonly hasTenants: boolean;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
 }
@@ -173,10 +197,14 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
   checkNumber('retryMs', retryMs);
+  const tenants = tenantLimitsOf(options.tenants ?? {}, 'tenants.');
   const stored = Object.entries({
     concurrency: ifGiven('concurrency', options.concurrency, limitOf),
     groupConcurrency: ifGiven('groupConcurrency', options.groupConcurrency, limitOf),
     rateLimit: ifGiven('rateLimit', options.rateLimit, rateOf),
+    tenantRateLimit: tenants.rateLimit,
+    tenantConcurrency: tenants.concurrency,
+    tenantSizeMax: tenants.sizeMax,
     keepCompleted: ifGiven('keepCompleted', options.keepCompleted, (name, keep) =>
       retentionOf(name, keep, defaultRetention),
     ),
@@ -217,8 +245,30 @@ export function queueConfigOf(given: QueueOptions): QueueConfig {
     pushIds: options.pushIds,
     abandonAfterMs: ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
     outputFormat: formatOf(options.output ?? json<unknown>()),
+    hasTenants: options.tenants !== undefined,
     settings: stored.length === 0 ? undefined : Object.fromEntries(stored),
   };
+}
+
+/** @param path the start of each limit's name in a message */
+export function tenantLimitsOf({ rateLimit, concurrency, sizeMax }: TenantLimits, path = '') {
+  return {
+    rateLimit: ifGiven(`${path}rateLimit`, rateLimit, rateOf),
+    concurrency: ifGiven(`${path}concurrency`, concurrency, limitOf),
+    sizeMax: ifGiven(`${path}sizeMax`, sizeMax, limitOf),
+  };
+}
+
+/** A forgotten tenant would escape every limit. @throws QuorateError `invalid-config` */
+export function checkTenant(
+  { name, hasTenants }: { readonly name: string; readonly hasTenants: boolean },
+  { tenant }: Pick<ItemOptions, 'tenant'>,
+): void {
+  if (!hasTenants || tenant !== undefined) return;
+  throw new QuorateError(
+    'invalid-config',
+    `queue ${JSON.stringify(name)} has the option \`tenants\`, so each item needs a \`tenant\`: pass its name, or null for none`,
+  );
 }
 
 /** Converts an option unless it is absent. */

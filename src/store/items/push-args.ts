@@ -2,6 +2,7 @@
 
 import { checkNumber, durationMsMax, wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { wrongValue } from '../../base/known-options.ts';
 import { getter } from '../../base/prototypes.ts';
 import type { RetryDefaults, Traits } from '../../primitives/queue/item-traits.ts';
 import type { Core } from '../runtime/core.ts';
@@ -11,6 +12,7 @@ import type { ItemOptions } from '../writes/item-options.ts';
 import type { PreparedPush } from '../writes/write-buffer.ts';
 import { itemIdsOf } from './item-ids.ts';
 import {
+  checkTenant,
   ifGiven,
   itemNameOf,
   keepOf,
@@ -44,7 +46,9 @@ export function describePush(
     rejectOwnId(context, chosenId, options.id!);
   const priority = ifGiven('priority', options.priority, priorityOf);
   const group = ifGiven('group', options.group, nameOf);
-  const inOrder = !delayMs && !priority && group === undefined;
+  checkTenant(context, options);
+  const tenant = ifGiven('tenant', options.tenant, nameOf);
+  const inOrder = !delayMs && !priority && (group ?? tenant) === undefined;
   const id = chosenId === undefined ? itemIdsOf(core).next(delayMs, inOrder) : options.id!;
   const push = {
     queue,
@@ -61,6 +65,8 @@ export function describePush(
   // it returns, and any push may wait for the cluster.
   if (runAtMs !== undefined)
     defineGetter(push, 'delayMs', () => wireDuration(delayNow()) || undefined);
+  if (tenant !== undefined) Object.assign(push, { tenant });
+  if (options.delayMaxMs !== undefined) Object.assign(push, { delayMaxMs: delayMaxMsOf(options) });
   if (version !== undefined) Object.assign(push, { version });
   if (retryDefaults !== undefined) addRetryDefaults(core, push, retryDefaults, options);
   const { retryMs, backoff, keepCompleted, keepFailed } = options;
@@ -73,6 +79,17 @@ export function describePush(
       keepFailed: keepOf(keepFailed),
     });
   return { id, push };
+}
+
+function delayMaxMsOf({ delayMaxMs, delayMs = 0, id, ifExists }: ItemOptions): number {
+  checkNumber('delayMaxMs', delayMaxMs, { min: delayMs });
+  if (id === undefined || ifExists !== 'replace')
+    throw wrongValue(
+      'delayMaxMs',
+      delayMaxMs,
+      "left out, or come with `id` and ifExists: 'replace'",
+    );
+  return wireDuration(delayMaxMs!);
 }
 
 /** Ignoring the push would end the job's chain, and replacing the item would make a crawler loop on a self-link. */

@@ -124,7 +124,14 @@ export class Commit {
     const unchanged = [this.#base];
     for (const [key, revision] of this.#batch.reads)
       unchanged.push({ key: (key === headKey ? this.#prefix : this.#dataPrefix) + key, revision });
-    const args = { changes, unchanged, ...this.margin, ...(holding && { holding }) };
+    // The margin also lifts a tenant's `sizeMax`, which shrinking the state is no reason for.
+    const isLimited = !this.#finishesWork && changes.pushes?.some(({ tenant }) => tenant);
+    const args = {
+      changes,
+      unchanged,
+      ...(!isLimited && this.margin),
+      ...(holding && { holding }),
+    };
     const limits = { signal, timeoutMs: Number.POSITIVE_INFINITY };
     try {
       const { value, revision } = await this.#core.executor.run(write, args, limits, blobs);

@@ -6,6 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
 import { originOf, runIdOf } from '../items/held-item.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import { jobWork } from '../items/job-work.ts';
@@ -82,6 +83,8 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     const run = {
       id: runIdOf(this.host),
       name: details.name,
+      tenant: details.tenant && nameOfWire(details.tenant),
+      group: details.group && nameOfWire(details.group),
       attempt,
       attemptsMax: countOfWire(details.attemptsMax ?? context.policy.attempts),
       pushedAt: details.pushedMs === undefined ? undefined : new Date(details.pushedMs + offsetMs),

@@ -23,6 +23,8 @@ export interface FailedItem<Value> extends ErrorDetails {
   readonly id: string;
   /** The `name` that it was pushed with, if any. */
   readonly name?: string;
+  /** The `tenant` that it was pushed with, if any. */
+  readonly tenant?: string;
   /** Undefined if the payload does not match the queue's format. */
   readonly value: Value | undefined;
   readonly attempts: number;
@@ -59,6 +61,8 @@ export interface ItemInfo<Value> extends ErrorDetails {
   readonly id: string;
   /** The `name` that it was pushed with. */
   readonly name?: string;
+  /** The `tenant` that it was pushed with. */
+  readonly tenant?: string;
   /** Set for a failed run whose id the next run has taken: the id that it had, and that its handler still sees. */
   readonly formerId?: string;
   /** The lowest `version` of a worker that may start it. Absent for 0. */
@@ -109,9 +113,11 @@ export interface QueueInfo {
   readonly counts: Readonly<Record<ItemState, number>>;
   /** Items that ever reached each final state. Always 0 on plain etcd. */
   readonly totals: Readonly<Record<'completed' | 'failed' | 'cancelled', number>>;
-  /** How long the oldest waiting item has been due. */
+  /** How long the oldest waiting item has been due. It leaves out what a tenant's pause or limit, or a group's backoff, holds. */
   readonly oldestAgeMs: number;
   readonly paused: boolean;
+  /** How many tenants are paused, or have items that their limits hold. Absent if the queue has had no tenant. */
+  readonly heldTenants?: number;
   /** How many items wait for newer code. Absent if none do. */
   readonly awaitingCode?: number;
   /** How many events of the send-or-start transaction were ever dropped unread. Absent if none were. */
@@ -125,9 +131,16 @@ export async function queueInfo(
   queue: string,
   options: CallOptions,
 ): Promise<QueueInfo> {
-  const { counts, totals, oldestAgeMs, settings, awaitingCode, droppedEvents, freedIds } = (
-    await executor.run(queueStats, queue, options)
-  ).value;
+  const {
+    counts,
+    totals,
+    oldestAgeMs,
+    settings,
+    awaitingCode,
+    droppedEvents,
+    freedIds,
+    heldTenants,
+  } = (await executor.run(queueStats, queue, options)).value;
   const paused = settings.paused === true;
   return ordinary({
     name: nameOfWire(queue),
@@ -135,6 +148,7 @@ export async function queueInfo(
     totals,
     oldestAgeMs,
     paused,
+    ...(heldTenants !== undefined && { heldTenants }),
     ...(awaitingCode && { awaitingCode }),
     ...(droppedEvents && { droppedEvents }),
     ...(freedIds && { freedIds }),

@@ -26,10 +26,11 @@ export function attemptsOf({ kind, failures = 0, failure, order, child }: Step):
 }
 
 /** Only those that the item has. */
-export function labelsOf({ name, version, isSetAside, deferredMs, formerId }: Described) {
+export function labelsOf({ name, tenant, version, isSetAside, deferredMs, formerId }: Described) {
   return {
     ...(formerId !== undefined && { formerId: nameOfWire(formerId) }),
     ...(name !== undefined && { name }),
+    ...(tenant !== undefined && { tenant: nameOfWire(tenant) }),
     ...(version !== undefined && { version }),
     ...((isSetAside || deferredMs !== undefined) && { awaitsCode: true as const }),
   };

@@ -40,6 +40,7 @@ export async function* listOf<Value>(
   context: QueueContext<Value>,
   state: ItemState,
   options: ListOptions,
+  tenant?: string,
 ): AsyncGenerator<ListedItem<Value>, void> {
   const { core, queue } = context;
   options = readOptions(options, listOptionNames);
@@ -50,7 +51,7 @@ export async function* listOf<Value>(
   const reverse = Boolean(options.reverse);
   let bound: ListBound | undefined;
   for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0;) {
-    const args = { queue, state, cursor, limit: Math.min(left, pageItems), reverse };
+    const args = { queue, state, cursor, limit: Math.min(left, pageItems), reverse, tenant };
     const reply: Reply<Page> = await core.executor.run(listItems, args, options);
     const { items } = reply.value;
     cursor = reply.value.cursor;
@@ -61,7 +62,7 @@ export async function* listOf<Value>(
       left > items.length &&
       core.executor.cluster.isNative
     ) {
-      const last = { queue, state, limit: 1, reverse: true };
+      const last = { queue, state, limit: 1, reverse: true, tenant };
       bound = new ListBound((await core.executor.run(listItems, last, options)).value.items[0]);
     }
     const unmet = bound?.unmet(items, reply.nowMs) ?? items;

@@ -85,6 +85,7 @@ import { type RescheduleOptions, reschedule } from './reschedule.ts';
 import { resultOf } from './result-watch.ts';
 import { type SendOrStartOptions, sendOrStartRun } from './send-or-start.ts';
 import { StoredSettings } from './stored-settings.ts';
+import { Tenant } from './tenant.ts';
 import { type QueueWorkOptions, workOptionNames } from './work-options.ts';
 import { Worker } from './worker.ts';
 import { workerSignals } from './worker-signals.ts';
@@ -129,7 +130,16 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
     return this.#schedules;
   }
 
-  /** Adds an item. @returns its id @throws QuorateError `item-exists` with `ifExists: 'throw'` */
+  /** One tenant's limits, pause and items. @throws QuorateError `invalid-name` unless it is given a name */
+  tenant(name: string): Tenant<Value> {
+    return new Tenant(this.#context, this.#settings, name);
+  }
+
+  /**
+   * Adds an item.
+   * @returns its id
+   * @throws QuorateError `tenant-full`, and `item-exists` with `ifExists: 'throw'` or for another tenant's id
+   */
   push(value: Given, options: PushOptions = noOptions): Promise<string> {
     return this.#context.core.startCall('value', () =>
       tracePush(this.name, () => {
@@ -212,7 +222,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
     };
     const worker = new Worker(this.#context, work as ItemHandler<unknown>, shared, listeners);
     try {
-      if (!this.#settings.areStored || hooks.length > 0) {
+      if (!this.#settings.areStoredByWorker || hooks.length > 0) {
         const isFinal = (error: unknown): boolean =>
           hasCode(error, 'native-store-required') || hasCode(error, 'invalid-name');
         const task = {
@@ -226,7 +236,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
             // Register hooks first, because a new retention setting may remove items before their
             // hooks have run.
             ...hooks.map((hook) => subscribe(this.#context, hook, { signal: quit })),
-            this.#settings.store({ signal: quit }),
+            this.#settings.storeAsWorker({ signal: quit }),
           ]),
         );
       }
@@ -303,8 +313,8 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
     options = readOptions(options, callOptionNames);
     const { signal, timeoutMs } = options;
     for await (const item of this.list('failed', { signal, timeoutMs })) {
-      const { id, name, attempts, error = '', value, code, cause, errors } = item;
-      const details = Object.entries({ name, code, cause, errors }).filter(
+      const { id, name, tenant, attempts, error = '', value, code, cause, errors } = item;
+      const details = Object.entries({ name, tenant, code, cause, errors }).filter(
         ([, each]) => each !== undefined,
       );
       yield { id, attempts, error, value, ...Object.fromEntries(details) };

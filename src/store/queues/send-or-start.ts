@@ -15,12 +15,17 @@ import type { StoredSettings } from './stored-settings.ts';
 /** Options of `sendOrStart()`. Those of an item apply to a run that it starts. */
 export interface SendOrStartOptions<Given>
   extends SendOptions,
-    Omit<ItemOptions, 'id' | 'ifExists'> {
+    Omit<ItemOptions, 'id' | 'ifExists' | 'delayMaxMs'> {
   /** The payload of a run that this event starts, at once or after the current run. */
   readonly start: Given;
 }
 
-const { id: _id, ifExists: _ifExists, ...startOptionNames } = itemOptionNames;
+const {
+  id: _id,
+  ifExists: _ifExists,
+  delayMaxMs: _delayMaxMs,
+  ...startOptionNames
+} = itemOptionNames;
 const optionNames = {
   ...writeOptionNames,
   ...startOptionNames,

@@ -19,10 +19,10 @@ export interface Dependent {
 
 type Pushes = readonly { readonly id: ByteString }[];
 
-const nothing: Sized = { rule: configureQueue, args: undefined, blobs: [] };
-
 export class StoredSettings {
-  areStored: boolean;
+  #areStored: boolean;
+  /** A worker stores them even after a push, because only that replaces those of another worker. */
+  areStoredByWorker: boolean;
   readonly #context: QueueContext;
   /**
    * The calls that wait for the settings, oldest first, each with its size for `pendingBytesMax`.
@@ -38,11 +38,16 @@ export class StoredSettings {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.areStored = context.settings === undefined && !context.workflow && !nativeOption(context);
+    const { settings, workflow, hasTenants } = context;
+    this.#areStored = settings === undefined && !workflow && !hasTenants && !nativeOption(context);
+    this.areStoredByWorker = this.#areStored;
   }
 
-  store(limits: Limits): Promise<void> {
-    return new Promise((proceed, reject) => this.before({ proceed, reject }, limits, nothing));
+  async storeAsWorker(limits: Limits): Promise<void> {
+    if (this.areStoredByWorker || (this.#areStored && this.#context.settings === undefined)) return;
+    await this.#send(limits, true);
+    this.areStoredByWorker = true;
+    this.#noteStored();
   }
 
   /**
@@ -67,7 +72,7 @@ export class StoredSettings {
    * all waiting calls, so that later ones cannot overtake them.
    */
   before(dependent: Dependent, limits: Limits, call: Sized, pushes: Pushes = []): void {
-    if (this.areStored) return proceed(dependent);
+    if (this.#areStored) return proceed(dependent);
     const { pendingBytes, clock } = this.#context.core;
     const bytes = pendingBytes.admit(call);
     if (typeof bytes !== 'number') return void clock.endOfTurn(() => dependent.reject(bytes));
@@ -85,14 +90,18 @@ export class StoredSettings {
 
   async #attempt(dependents: Dependent[], limits: Limits): Promise<void> {
     try {
-      await this.#send(limits);
+      await this.#send(limits, false);
     } catch (error) {
       // The waiting calls were never sent, so their error must not say `maybeApplied`.
       const failure = withOutcome(error, false);
       for (const each of dependents) if (this.#release(each)) each.reject(failure);
       return;
     }
-    this.areStored = true;
+    this.#noteStored();
+  }
+
+  #noteStored(): void {
+    this.#areStored = true;
     for (const each of this.#waiting.keys()) if (this.#release(each)) proceed(each);
   }
 
@@ -109,23 +118,30 @@ export class StoredSettings {
     return this.#waiting.delete(dependent);
   }
 
-  async #send(limits: Limits): Promise<void> {
-    const { core, name, queue, settings, workflow } = this.#context;
+  async #send(limits: Limits, byWorker: boolean): Promise<void> {
+    const { core, name, queue, settings, workflow, hasTenants } = this.#context;
     const option = nativeOption(this.#context);
     if (option !== undefined)
       await core.executor.cluster.require('native', optionOf(name, option), limits);
+    if (hasTenants)
+      await core.executor.cluster.require('tenants', optionOf(name, 'tenants'), limits);
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
     if (settings === undefined) return;
     const { cluster } = core.executor;
     if (settings.keepOutput) await cluster.require('output', optionOf(name, 'keepOutput'), limits);
-    if (settings.limitsIds || settings.hasOutput)
+    if (settings.limitsIds || settings.hasOutput || (byWorker && cluster.mode === undefined))
       await core.client.retry(limits, (attempt) => cluster.check(attempt));
     // Below that level, every limit frees ids anyway, and nothing has an output.
     const limitsIds = settings.limitsIds && cluster.has('kept-ids');
     const hasOutput = settings.hasOutput && cluster.has('output');
     const set = Object.entries({ ...settings, limitsIds, hasOutput }).filter(([, value]) => value);
+    const isWorker = (byWorker && cluster.has('worker-settings')) || undefined;
     if (set.length > 0)
-      await core.executor.run(configureQueue, { queue, settings: Object.fromEntries(set) }, limits);
+      await core.executor.run(
+        configureQueue,
+        { queue, settings: Object.fromEntries(set), isWorker },
+        limits,
+      );
   }
 }
 

@@ -71,7 +71,7 @@ export interface WorkflowRun<Events = AnyEvents, Given = unknown, GivenChunk = u
     name: string,
     queue: PushTarget<Payload> & { readonly resultType?: [Result] },
     value: NoInfer<Payload>,
-    options?: Omit<ItemOptions, 'ifExists'>,
+    options?: Omit<ItemOptions, 'ifExists' | 'delayMaxMs'>,
   ): Promise<Jsonified<unknown extends Result ? Json | undefined : Result>>;
   /**
    * Runs the branches until the first one settles, and rethrows if that one threw. The others start nothing
@@ -176,7 +176,7 @@ export class Workflow<
   /**
    * Sends an event to the run with this id, and starts one if there is none, or if it has completed or was
    * cancelled. If the run ends without reading the event, the id's next run gets it. A failed run stores it for its retry.
-   * @throws QuorateError `step-limit` if the run's inbox is full, `native-store-required`
+   * @throws QuorateError `step-limit` if the run's inbox is full, `tenant-full`, `item-exists`, `native-store-required`
    */
   sendOrStart<Name extends keyof Events & string>(
     id: string,

@@ -20,7 +20,10 @@ import type { ItemOptions } from '../writes/item-options.ts';
 import { type Settings, type Timing, timesOf } from './record.ts';
 
 /** The options that a schedule gives each of its items. */
-export type ScheduledItemOptions = Omit<ItemOptions, 'id' | 'ifExists' | 'delayMs' | 'runAt'>;
+export type ScheduledItemOptions = Omit<
+  ItemOptions,
+  'id' | 'ifExists' | 'delayMs' | 'delayMaxMs' | 'runAt'
+>;
 
 /** Options of `schedules.put()`. Pass either `cron` or `everyMs`. */
 export interface PutScheduleOptions extends WriteOptions, ScheduledItemOptions {
@@ -78,7 +81,7 @@ export interface StoredSchedule<Value> extends ScheduledItemOptions {
   readonly skipped: number;
 }
 
-const { id, ifExists, delayMs, runAt, ...scheduledItemNames } = itemOptionNames;
+const { id, ifExists, delayMs, delayMaxMs, runAt, ...scheduledItemNames } = itemOptionNames;
 const putOptionNames: NamesOf<PutScheduleOptions> = {
   ...writeOptionNames,
   cron: 'text',
@@ -146,6 +149,7 @@ function itemOptionsOf(options: ScheduledItemOptions): ScheduledItemOptions {
     backoff: options.backoff,
     priority: ifGiven('priority', options.priority, priorityOf),
     group: ifGiven('group', options.group, (name, group) => nameOfWire(nameOf(name, group))),
+    tenant: ifGiven('tenant', options.tenant, (name, tenant) => nameOfWire(nameOf(name, tenant))),
     keepCompleted: keepOf(options.keepCompleted),
     keepFailed: keepOf(options.keepFailed),
   });

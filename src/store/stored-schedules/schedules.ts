@@ -4,7 +4,7 @@ import { checkNumber, countOfWire } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { escaped, keyBytes } from '../backends/key-layout.ts';
-import { idText, ifGiven } from '../items/options.ts';
+import { checkTenant, idText, ifGiven } from '../items/options.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { type CallOptions, callOptionNames, type WriteOptions } from '../runtime/options.ts';
 import { decoded, encodeValue, type Format } from '../values/formats.ts';
@@ -49,6 +49,7 @@ export class Schedules<Value, Given = Value> {
     const { core, newerPolicy } = this.#context;
     if (core.guard.isInCommand) return core.guard.dropCall();
     const settings = { ...settingsOf(options), version: newerPolicy.version };
+    checkTenant(this.#context, options);
     const { signal, timeoutMs, holding } = options;
     const body = await encodeValue(this.#format, value);
     if (body.length > payloadBytesMax)
@@ -57,6 +58,8 @@ export class Schedules<Value, Given = Value> {
         `the payload of a schedule has ${body.length} bytes, and may have ${payloadBytesMax}: store the rest in a key`,
       );
     await core.executor.cluster.require('native', 'stored schedules', { signal, timeoutMs });
+    if (settings.item.tenant !== undefined)
+      await core.executor.cluster.require('tenants', 'the option `tenant`', { signal, timeoutMs });
     await this.#change(id, { signal, timeoutMs, holding }, (old, nowMs) => ({
       record: afterPut(old?.record, settings, nowMs),
       body,

@@ -132,9 +132,10 @@ class Waker {
     }
   }
 
-  /** Such as one with a time zone that this process's Node lacks. It stays overdue. */
+  /** Such as one with a time zone that this process's Node lacks, or whose item's id another tenant holds. It stays overdue. */
   #skipInvalid({ id, timeMs }: Due, error: unknown): void {
-    if (!hasCode(error, 'invalid-input') && !hasCode(error, 'invalid-config')) throw error;
+    const codes = ['invalid-input', 'invalid-config', 'item-exists'] as const;
+    if (!codes.some((code) => hasCode(error, code))) throw error;
     this.#invalidMs = Math.min(this.#invalidMs, timeMs);
     const { core, name } = this.#context;
     core.client.report({ action: 'read a stored schedule', fields: { queue: name, id } }, error);
@@ -168,7 +169,9 @@ class Waker {
 
   #itemOf({ record: { settings, lastMs, lastItemId }, body }: Stored): PreparedPush {
     const context = { ...this.#context, newerPolicy: { version: settings.version } };
-    const { id, push } = describePush(context, { ...settings.item, id: lastItemId! });
+    // A schedule from before the queue had tenants goes on without one.
+    const { id, push } = describePush(context, { tenant: null, ...settings.item, id: lastItemId! });
+    if (push.tenant !== undefined) Object.assign(push, { isScheduled: true });
     // If a recovery repeats this push, the item's steps get the same idempotency keys.
     const incarnation = derivedId({
       timeMs: lastMs!,

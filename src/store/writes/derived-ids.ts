@@ -103,6 +103,7 @@ export class DerivedIds {
       payload,
       push.name ?? '',
       push.group ?? '',
+      ...(push.tenant === undefined ? [] : [push.tenant]),
     );
     if (first === undefined) return undefined;
     const occurrence = this.#occurrences.get(first) ?? 0;

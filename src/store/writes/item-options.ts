@@ -4,6 +4,11 @@
 export interface ItemOptions {
   /** How long to wait before the item may start. Default 0. */
   readonly delayMs?: number;
+  /**
+   * Bounds a debounce: pushes with `ifExists: 'replace'` put the item off by at most this long after the first.
+   * A later push becomes its successor. Default: no bound.
+   */
+  readonly delayMaxMs?: number;
   /** When the item may start, by this process's clock. With `delayMs`, the later one counts. Default: now. */
   readonly runAt?: Date | number;
   /** Identifies the item, and stays taken for a day by default after it completes. Default: a generated id. */
@@ -30,4 +35,9 @@ export interface ItemOptions {
   readonly priority?: number;
   /** Groups take turns, and `groupConcurrency` applies to each. Default: no group. */
   readonly group?: string;
+  /**
+   * Tenants take turns, and the queue's `tenants` limits each. With that option, a push needs a tenant, or
+   * `null` for none. Default: no tenant.
+   */
+  readonly tenant?: string | null;
 }

@@ -63,6 +63,7 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
     ...['put', 'delete-range', 'counter-add', 'counter-set', 'lock', 'publish'],
     ...['limit', 'limit-until', 'limit-reset', 'limit-hit'],
     ...['push', 'send', 'send-or-start', 'retry', 'discard', 'cancel', 'purge', 'queue-hook-trim'],
+    ...['tenant', 'tenants', 'tenant-set', 'tenant-pause', 'tenant-resume', 'tenant-purge'],
     ...['reschedule', 'steps-running', 'cache-free', 'cache-get', 'cache-set', 'cache-drop'],
   ];
   const reads = ['get', 'counter-get', 'queue-stats', 'queues', 'item', 'items', 'outcomes'];

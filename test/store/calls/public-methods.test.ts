@@ -100,6 +100,7 @@ const classes = {
       resume: (queue) => queue.resume(),
     },
     reads: {
+      tenant: (queue) => queue.tenant('a'),
       size: (queue) => queue.size(),
       counts: (queue) => queue.counts(),
       get: (queue) => queue.get('a'),
@@ -109,6 +110,20 @@ const classes = {
       outputSoFar: (queue) => queue.outputSoFar('a').catch(nothing),
     },
     exempt: ['prepare', 'prepareEvent', 'sendOrStartRun'],
+  }),
+  Tenant: methods({
+    open: (store) => store.queue('other', json(), { tenants: { concurrency: 2 } }).tenant('a'),
+    effects: {
+      set: (tenant) => tenant.set({ concurrency: 1 }),
+      pause: (tenant) => tenant.pause(),
+      resume: (tenant) => tenant.resume(),
+      purge: (tenant) => tenant.purge(),
+    },
+    reads: {
+      get: (tenant) => tenant.get(),
+      counts: (tenant) => tenant.counts(),
+      list: (tenant) => first(tenant.list('waiting')),
+    },
   }),
   Workflow: methods({
     open: (store) => store.workflow('w'),

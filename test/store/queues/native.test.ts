@@ -51,7 +51,8 @@ it.each(['running', 'retrying'])(
     });
     await t.pass(1);
     expect(t.seen.toSorted()).toEqual([0, 1, 'a']);
-    await t.other.queue('q', json(), { groupConcurrency: Number.POSITIVE_INFINITY }).pushMany([]);
+    const raised = t.other.queue('q', json(), { groupConcurrency: Number.POSITIVE_INFINITY });
+    void raised.work((value) => void t.seen.push(value));
     await t.pass(1);
     expect(t.seen.slice(3)).toEqual(['b']);
   },

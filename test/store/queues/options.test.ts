@@ -225,3 +225,20 @@ it('deleteAll() and purge() reject a selector without a value, and delete nothin
   await store.deleteAll({ signal: undefined });
   expect(await store.get('k')).toBeUndefined();
 });
+
+it("a push replaces no option that a worker has stored, but another push's", async () => {
+  const t = rig('native', { concurrency: 2, tenants: { concurrency: 1 } });
+  const push = (tenants: { concurrency: number; sizeMax: number }) =>
+    t.other.queue('q', json(), { concurrency: 9, tenants }).push(0, { tenant: null });
+  const limits = async () => (await t.queue.tenant('a').get()).limits;
+  // The same object has stored them for its push already.
+  await t.queue.push(0, { tenant: null });
+  void t.queue.work(() => t.seen.push(0) && t.sleep(100), { concurrency: 9 });
+  await t.pass(1);
+  for (const sizeMax of [5, 6, 7]) await push({ concurrency: 9, sizeMax });
+  await t.pass(1);
+  expect([t.seen.length, await limits()]).toEqual([2, { concurrency: 1, sizeMax: 7 }]);
+  void t.other.queue('q', json(), { tenants: { concurrency: 3 } }).work(() => {});
+  await t.pass(1);
+  expect(await limits()).toEqual({ concurrency: 3, sizeMax: 7 });
+});

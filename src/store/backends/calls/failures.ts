@@ -44,6 +44,7 @@ const rejections: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'reserved-key',
   'step-limit',
   'item-exists',
+  'tenant-full',
   'native-store-required',
   'malformed-message',
   'subscriber-behind',

@@ -9,8 +9,10 @@ import { encodeKeys } from '../../../../src/primitives/native/expired-keys.ts';
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
 import { cacheCommands, cacheKey } from './cache-commands.ts';
 import { derivedLike, packedId } from './item-ids.ts';
+import { limitCommands } from './limit-commands.ts';
 import { malform } from './malform.ts';
 import { itemTraits, runCommands } from './run-commands.ts';
+import { tenantCommands, tenantName } from './tenant-commands.ts';
 
 type Call = [name: string, args: unknown, blobs: number];
 type Maker = () => [args: unknown, blobs?: number];
@@ -101,6 +103,9 @@ export class EntryGenerator {
       ['topic-follow', { topic: queue, after: this.below(20), mark: this.#maybe(this.#text) }],
       ['queue-stats', queue],
       ['queues', {}],
+      ['tenant', { queue, tenant: 'a' }],
+      ['tenants', { queue, limit: 2 }],
+      ['items', { queue, state, limit: 2, tenant: 'a', reverse: this.#chance(0.5) }],
       ['queue-ready', queue],
       ['item', { queue, id }],
       [
@@ -204,6 +209,8 @@ export class EntryGenerator {
     trace: this.#maybe(this.#text),
     ifExists: this.#newer(() => this.#pick(['replace', 'replace', 'replace-finished', 'throw'])),
     attemptsMax: this.#newer(() => this.#pick([1, 2, 99])),
+    tenant: this.#newer(() => tenantName((values) => this.#pick(values))),
+    delayMaxMs: this.#newer(() => this.#maybe(this.#duration)),
     ...this.#newer(() => itemTraits((count) => this.below(count))),
   });
   readonly #changes = () => ({
@@ -290,35 +297,11 @@ export class EntryGenerator {
     ['delete-range', () => [{ key: this.#key(), end: this.#chance(0.3) ? '\0' : this.#key() }]],
     ['counter-add', () => [['quorate/counter/a', this.#pick([1, -1, 2 ** 53 - 1])]]],
     ...cacheCommands((values) => this.#pick(values)),
-    [
-      'limit',
-      () => [
-        [
-          'quorate/limit/a',
-          this.#pick([0, 5, 5, 1e308, -1]),
-          this.#duration() + this.#pick([0, 0, -1, this.below(3_000)]),
-          this.#pick([1, 1, 0, -2, 0.1, 1e308]),
-        ],
-      ],
-    ],
-    [
-      'limit-hit',
-      () => [
-        {
-          key: 'quorate/limit/a',
-          action: this.#pick(['read', 'add', 'add', 'refund', 'set', 'delete']),
-          hits: this.#pick([1, 1, 0, -2, 0.1, 1e308, -1e308]),
-          windowMs: this.#duration(),
-          penalty: this.#maybe(() => ({
-            points: this.#pick([0, 2, -1e308]),
-            blockMs: this.#duration(),
-            on: this.#pick(['first', 'each', 'doubling']),
-          })),
-        },
-      ],
-    ],
-    ['limit-until', () => [['quorate/limit/a', 3, this.below(12), this.#duration(), 1]]],
-    ['limit-reset', () => ['quorate/limit/a']],
+    ...limitCommands(
+      (values) => this.#pick(values),
+      this.#duration,
+      (count) => this.below(count),
+    ),
     [
       'lock',
       () => [
@@ -399,6 +382,13 @@ export class EntryGenerator {
         },
       ],
     ],
+    ...tenantCommands({
+      queue: () => this.#queue(),
+      text: this.#text,
+      duration: this.#duration,
+      pick: (values) => this.#pick(values),
+      maybe: (make) => this.#maybe(make),
+    }),
     ['queue-hook', this.#hook],
     [
       'queue-hook-trim',
