@@ -25,7 +25,6 @@ import { AsyncLocalStorage, bindContext } from './platform/process/async-context
 import { runCommand } from './platform/process/child-command.ts';
 import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
-import { abortFollowers, hiddenReads } from './platform/process/signal-followers.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import { credentialNames, userNames } from './ports/access-fields.ts';
 import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
@@ -51,7 +50,6 @@ import { processHeap } from './store/machines/memory-warning.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
 import { acrossCopies } from './store/runtime/across-copies.ts';
 import { handlerContext } from './store/runtime/handler-context.ts';
-import { signalFollowers } from './store/runtime/lazy-signal.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import type { Store } from './store/store.ts';
 import { storeOn } from './store/store-on.ts';
@@ -227,8 +225,6 @@ handlerContext.install({
   storage: acrossCopies(`handlerContext@${version}`, () => new AsyncLocalStorage()),
   bind: bindContext,
 });
-signalFollowers.abort = abortFollowers;
-signalFollowers.hiddenReads = hiddenReads;
 idHash.sha256Hex = sha256Hex;
 processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);

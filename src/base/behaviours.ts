@@ -102,8 +102,11 @@ const behaviours = {
   'release-0.10': [
     'backup-marks',
     'bounded-delays',
+    'caught-steps',
     'deterministic-globals',
+    'marked-journals',
     'tenants',
+    'unstorable-children',
     'worker-settings',
   ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;

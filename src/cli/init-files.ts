@@ -273,6 +273,7 @@ ${[...lines, ...(hasTls ? tls : [])].join('\n')}
 ExecStart=${[...program, 'serve'].map(systemdQuote).join(' ').replaceAll('$', '$$$$')}
 Restart=on-failure
 RestartSec=5
+KillMode=mixed
 TimeoutStopSec=30
 LimitNOFILE=65536
 DynamicUser=yes

@@ -49,6 +49,8 @@ export class MemoryStore extends Store {
     const number = ++shared.instances;
     const backend = new InstanceBackend(shared.bucket, number, shared.createSha256);
     super(backend, { ...options, instance: `instance ${number}` });
+    // Its clock stands still, so a drain would wait for a handler that only stops at its signal.
+    this.core.drainMsDefault = 0;
     this.#backend = backend;
     this.#memory = memory;
     this.#options = options;

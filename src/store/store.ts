@@ -130,7 +130,7 @@ export class Store extends Keyspace<string> {
    *
    * @returns the result of `work`
    * @throws QuorateError `lock-taken` after `waitMs`, `lock-lost` if the lock was lost before
-   *   `work` finished, `aborted`, `closing`
+   *   `work` finished, `aborted`, `closing`, also if `work` took its signal and a shutdown fired that
    *
    * @example
    * ```ts
@@ -209,8 +209,9 @@ export class Store extends Keyspace<string> {
    * process crashes, the next call tries again. So `work` may start more than once, but its
    * `writes` commit exactly once.
    *
-   * @returns the result of the completed run, after a JSON round trip
-   * @throws QuorateError `lock-taken`, `aborted`, `closing`, `answer-not-kept`, or what `work` throws
+   * @returns the result of the completed run, after a JSON round trip. If that could not be stored, using
+   *   it throws `answer-not-kept`.
+   * @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`, or what `work` throws
    *
    * @example
    * ```ts
@@ -749,21 +750,18 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Shuts down gracefully: signals running handlers to stop, waits for them, releases their locks
-   * and disconnects from the cluster. Pending calls reject with code `closing`.
+   * Shuts down gracefully: lets short work finish, signals the remaining handlers, waits for them, releases
+   * their locks and disconnects from the cluster. Pending calls reject with code `closing`.
    *
    * @param options.drainMs how long running items, scheduled runs, locks and `once` calls may go on
    *   before they are signalled. Workers and schedules start nothing new meanwhile. A later call can
-   *   shorten it. Default 0.
-   * @param options.graceMs how long to wait for handlers after their signal. Default 5,000.
+   *   shorten it. Default: the first 3,000 of `graceMs`, and at most three quarters of it.
+   * @param options.graceMs how long to wait for handlers. With `drainMs`, it counts from their signal. Default 5,000.
    */
   close(options: { readonly drainMs?: number; readonly graceMs?: number } = {}): Promise<void> {
     const { drainMs, graceMs = graceMsDefault } = readCloseOptions(options);
     if (drainMs !== undefined) void this.#core.tasks.shortenDrain(drainMs);
-    this.#closing ??= shutDown(this.#core, {
-      drainMs: drainMs ?? 0,
-      graceMs,
-    }).then(() => {});
+    this.#closing ??= shutDown(this.#core, { drainMs, graceMs }).then(() => {});
     return this.#closing;
   }
 

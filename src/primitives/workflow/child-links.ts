@@ -3,6 +3,7 @@
  * cancels its children. A child's outcome is copied into its parent's journal in the same command,
  * so the child's retention does not matter.
  */
+
 import { type ByteString, toText } from '../byte-string.ts';
 import { mayResume, type ParentLink, type RecordItem } from '../queue/queue-state.ts';
 import { stoppedChannel } from '../queue/stopping.ts';
@@ -20,6 +21,7 @@ import {
   openSteps,
   type Step,
 } from './journal.ts';
+import { unstorableText } from './step-record.ts';
 import { wakeHandler } from './wake-ups.ts';
 
 type Outcome = Pick<RecordItem, 'id' | 'state' | 'result' | 'failure' | 'error'>;
@@ -139,15 +141,19 @@ export function takeOutcome(items: Items, parent: RecordItem, step: Step, child:
   const subject = `item "${toText(child.id)}" of queue "${toText(step.child!.queue)}"`;
   let failure = failureOf(child, subject);
   let result = failure === undefined ? child.result : undefined;
-  const size = (failure ?? result)?.length ?? 0;
+  let exact: string | undefined;
+  if (child.state === 'completed' && child.result === '' && items.view.has('unstorable-children'))
+    [failure, exact] = [undefined, unstorableText(notKeptText(subject))];
+  const size = (failure ?? result ?? exact)?.length ?? 0;
   if (!hasRoom(items, parent, size)) {
     const text = `the outcome of step "${step.name}" does not fit into the ${journalLimits(items.view).size} characters that one item may record: store large data under a key`;
     failure = failureText(text, 'step-limit');
-    result = undefined;
+    result = exact = undefined;
   }
   items.view.charge(size);
-  const journal = editStep(items, parent, step, (failure ?? result)?.length);
+  const journal = editStep(items, parent, step, (failure ?? result ?? exact)?.length);
   step.failure = failure;
+  if (exact !== undefined) step.exact = exact;
   endStep(journal, step, items.view.nowMs, result);
   wakeHandler(items, parent, journal, step);
 }
@@ -159,9 +165,11 @@ function failureOf(
   if (state === 'failed') return failure ?? failureText(error);
   if (state !== 'completed') return failureText(`${subject} was cancelled`, 'item-cancelled');
   if (result !== '') return undefined;
-  const text = `${subject} has completed, but its result was too large or not JSON`;
-  return failureText(text, 'answer-not-kept');
+  return failureText(notKeptText(subject), 'answer-not-kept');
 }
+
+const notKeptText = (subject: string): string =>
+  `${subject} has completed, but its result was too large or not JSON`;
 
 function notifyParents(children: Items, child: RecordItem): void {
   const { view, name } = children;

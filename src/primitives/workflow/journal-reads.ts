@@ -20,6 +20,7 @@ export interface JournalPart extends Recorded {
   /** The last `order` that the handler had when it last suspended, unless that may have been early. */
   readonly seen?: number | undefined;
   readonly passed?: number | undefined;
+  readonly isMarked?: true | undefined;
   /** The latest execution that ended with its session. */
   readonly lost?: Journal['lost'] | undefined;
   /** Only in the first part that a worker reads. */
@@ -77,6 +78,7 @@ export const readJournal = rule({
       count: stepCount(journal),
       seen: lingerMs === undefined ? suspended?.seen : undefined,
       passed,
+      isMarked: journal.isMarked,
       keys: isFirstRead ? stepKeysOf(layout, item!) : undefined,
     };
   },

@@ -84,6 +84,8 @@ export interface Journal {
   readonly events: StoredEvent[];
   ended: number;
   size: number;
+  /** It began at level 0.10 or later, so its handler cannot rely on `run.postpone()` in a step. */
+  readonly isMarked?: true;
   /** How long an idle handler waits before it suspends. */
   lingerMs?: number;
   pages?: PageSummary[];
@@ -294,8 +296,10 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   // shared journal along with the first.
   const isLost =
     item.hasSteps && records.get(key) === undefined && items.view.has('checked-item-ids');
-  if (!item.hasSteps || isLost)
-    records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
+  if (!item.hasSteps || isLost) {
+    const empty: Journal = { steps: [], events: [], ended: 0, size: 0 };
+    records.set(key, items.view.has('marked-journals') ? { ...empty, isMarked: true } : empty);
+  }
   item.hasSteps = true;
   if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
   else if (addedSize > 0 && items.view.has('item-weights')) {

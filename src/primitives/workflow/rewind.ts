@@ -125,7 +125,10 @@ export function planRewind(items: Items, item: RecordItem, from: string | undefi
     // A patch is kept, so that a run stays with the code that it chose.
     const isCut =
       kind !== 'patch' && (named.has(step) || (later.has(step) && stoppedBy === undefined));
-    const isRerun = (failure !== undefined && (isCut || isNeeded(step))) || isReopened(step);
+    // A child has an exact form only if its result could not be stored, which changed code may fix.
+    const isUnusable = failure !== undefined || (child !== undefined && step.exact !== undefined);
+    const isRerun =
+      (isCut && isUnusable) || (failure !== undefined && isNeeded(step)) || isReopened(step);
     (isCut || isRerun ? removed : kept).push(step);
     if (isRerun && (child ?? effect) !== undefined) kept.push(remnantOf(step, isCut));
   }

@@ -147,8 +147,11 @@ export const failStep = rule({
     backoff: is.optional(backoffShape),
     /** The attempt timed out or was aborted, so its work may still have been done. */
     isCutOff: is.optional(is.flag),
+    /** The handler has already caught this final failure, so a retry of the item replays it. */
+    isCaught: is.optional(is.flag),
   }),
-  needs({ step, isCutOff, backoff }) {
+  needs({ step, isCutOff, backoff, isCaught }) {
+    if (isCaught !== undefined) return 'caught-steps';
     if (backoff !== undefined) return 'retry-policies';
     return isCutOff === undefined ? featureOfRef(step) : 'cut-off-steps';
   },
@@ -173,6 +176,7 @@ export const failStep = rule({
       step.retryAtMs =
         view.nowMs +
         backoffMsOf(view, retryMs, args.backoff === 'fixed' ? 1 : step.failures!, args.jitter);
+    if (args.isCaught) noteProgress(journal, step.order);
     pageOut(layout, item, journal);
     return copyOf(step);
   },

@@ -34,6 +34,12 @@ export interface StepRun<GivenChunk = unknown> {
   readonly output: Output<GivenChunk>;
   /** Drops this attempt's outcome and `writes`, and runs the step again after `delayMs`. It uses no attempt. */
   postpone(delayMs: number): void;
+  /**
+   * Says that the step's work is done or handed over, as in `return step.finish(result)`. Without it, a return
+   * after a stop or a lost session has fired `signal` does not count, and the step runs again.
+   * @returns `result`
+   */
+  finish<Result = void>(result?: Result): Result;
 }
 
 /** What a queue handler receives besides the payload. */
@@ -60,8 +66,8 @@ export interface ItemRun<GivenChunk = unknown> extends Run {
    */
   progress(value?: unknown): Promise<void>;
   /**
-   * When the handler returns, runs the item again after `delayMs`. Inside a step, prefer the step's own.
-   * It uses no attempt and drops `writes`.
+   * When the handler returns, runs the item again after `delayMs`. It uses no attempt and drops `writes`.
+   * @throws QuorateError `invalid-config` while a step runs: use the step's own
    */
   postpone(delayMs: number): void;
   /**

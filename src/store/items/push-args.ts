@@ -7,6 +7,7 @@ import { getter } from '../../base/prototypes.ts';
 import type { RetryDefaults, Traits } from '../../primitives/queue/item-traits.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
+import { HandlerSignal } from '../runtime/handler-signal.ts';
 import { activeTrace } from '../runtime/tracing.ts';
 import type { ItemOptions } from '../writes/item-options.ts';
 import type { PreparedPush } from '../writes/write-buffer.ts';
@@ -33,6 +34,7 @@ export function describePush(
   const { core, name, queue, retryDefaults } = context;
   const { version } = context.newerPolicy;
   const { clock } = core;
+  HandlerSignal.notePush();
   const leastMs = options.delayMs ?? 0;
   checkNumber('delayMs', leastMs, { max: durationMsMax });
   const runAtMs = ifGiven('runAt', options.runAt, (_, at) => timeOf(at, clock.wallMs()));

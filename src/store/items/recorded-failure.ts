@@ -62,6 +62,11 @@ export function wasFatal(json: string): boolean {
   return (JSON.parse(json) as Recorded).isFatal === true;
 }
 
+/** Whether a handler threw it. The failures that the store itself records have no stack. */
+export function wasThrown(json: string): boolean {
+  return (JSON.parse(json) as Recorded).stack !== undefined;
+}
+
 export function failureMessage(json: string): string {
   return describeFailure(reviveFailure(json)).error;
 }

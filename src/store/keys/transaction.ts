@@ -12,7 +12,6 @@ import { Deadline, type Limits } from '../backends/calls/deadline.ts';
 import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
-import { answerPush } from '../runtime/interruptions.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
 import { decoded } from '../values/formats.ts';
 import type { Part, Parted } from '../writes/part.ts';
@@ -180,8 +179,7 @@ export async function transact<Value, Given, Result>(
       const { updated } = attempt;
       const args = { changes, holding, unchanged, counters, completion };
       const mayCommit = runs > 1 || !retryTurns.mustQueue(updated);
-      if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value)
-        return answerPush(attempt.writes.directPush, Promise.resolve(result));
+      if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value) return result;
       defaultLeftMs -= clock.monotonicMs() - sentMs;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {

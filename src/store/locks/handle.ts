@@ -7,9 +7,16 @@ import { readOptions } from '../../base/known-options.ts';
 import { after } from '../../ports/sleep.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
+import { signalOf, withSignal } from '../runtime/handler-signal.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
 import type { Work } from '../runtime/work.ts';
-import { lockLost, runLockTask, type SemaphoreOptions, semaphoreOptionNames } from './lock.ts';
+import {
+  type Held,
+  lockLost,
+  runLockTask,
+  type SemaphoreOptions,
+  semaphoreOptionNames,
+} from './lock.ts';
 import { acquireAll, type HeldLocks, lockKeysOf } from './lock-set.ts';
 
 /** Locks that are held until you release them. */
@@ -95,8 +102,11 @@ async function hold(
     if (expiry !== undefined || locks.lost) throw expiry ?? lockLost(subject);
   };
   whenFired([dropped], () => expire('by a queue handler that was suspended'));
-  const { lost: _, ...held } = locks;
-  if (expiry === undefined) onHeld({ ...held, release, [Symbol.asyncDispose]: dispose });
+  const signal = signalOf(locks);
+  signal.lendToCallers();
+  const { key, fencingToken } = locks as Partial<Held>;
+  const held = { ...(key && { key, fencingToken }), of: locks.of, release };
+  if (expiry === undefined) onHeld(withSignal({ ...held, [Symbol.asyncDispose]: dispose }, signal));
   else onTooLate(expiry);
   await new Promise((resolve) => released.subscribe(resolve));
 }

@@ -5,6 +5,8 @@ import { whenFired } from '../../base/cancel-signal.ts';
 import { readOptions } from '../../base/known-options.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
+import { signalOf } from '../runtime/handler-signal.ts';
 import { checkWork, isClosingError } from '../runtime/task-tracker.ts';
 import { acquire, type Held, type HeldLock } from './lock.ts';
 
@@ -50,7 +52,10 @@ export function lead<Result>(
       try {
         phase.throwIfReached('ending');
         if (phase.current === 'interrupted') continue;
-        const result = await tasks.whileLeading(() => work(held));
+        const signals = signalOf(held).nest();
+        const result = await tasks.whileLeading(() =>
+          handlerContext.extend({ signals }, () => work(held)),
+        );
         if (!held.lost) return result;
       } catch (err) {
         // A fenced write can fail before the session notices that its lease was revoked.

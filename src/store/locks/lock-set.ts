@@ -8,6 +8,7 @@ import { wrongValue } from '../../base/known-options.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
+import { signalOf, withSignal } from '../runtime/handler-signal.ts';
 import {
   type AcquireOptions,
   acquire,
@@ -80,20 +81,22 @@ async function releaseAll(holds: Holds): Promise<void> {
 
 function setOf(holds: Holds): LockSet {
   const [first] = holds.values();
-  const heldOf = ({ key, fencingToken, signal }: Held): Held => ({ key, fencingToken, signal });
-  return {
-    // The locks share a session, so their signals fire together.
-    ...(holds.size === 1 ? heldOf(first!) : { signal: first!.signal }),
+  // The locks share a session, so one signal stands for all.
+  const signal = signalOf(first!);
+  const fenceOf = ({ key, fencingToken }: Held) => ({ key, fencingToken });
+  const set = {
+    ...(holds.size === 1 && fenceOf(first!)),
     get lost() {
       return isAnyLost(holds);
     },
-    of(name) {
+    of(name: string): Held {
       const hold = holds.get(namedKey('lock', name));
-      if (hold !== undefined) return heldOf(hold);
+      if (hold !== undefined) return withSignal(fenceOf(hold), signal);
       throw new QuorateError('invalid-name', `"${name}" is not among the locks that were taken`);
     },
     release: () => releaseAll(holds),
   };
+  return withSignal(set, signal);
 }
 
 /** `store.lock()`, for one name or several. */

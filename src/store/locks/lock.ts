@@ -9,15 +9,13 @@ import { acquireLock, contenderKey, releaseLock } from '../../primitives/lock.ts
 import { Deadline } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
-import { type HandlerContext, handlerContext } from '../runtime/handler-context.ts';
-import { noteStopSeen } from '../runtime/interruptions.ts';
-import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
+import { HandlerSignal, signalOf, withSignal } from '../runtime/handler-signal.ts';
 import { inLockScope } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
-import type { Work } from '../runtime/work.ts';
 import type { Contender, Turn } from './lock-watch.ts';
 import { lockWatchesOf } from './lock-watch.ts';
 
@@ -54,8 +52,6 @@ export const semaphoreOptionNames: NamesOf<SemaphoreOptions> = {
 
 /** A lock that is held until it is released. */
 export interface HeldLock extends Held {
-  /** Names the handler that may see a shutdown through its signal. Default: the one that has taken it. */
-  giveTo(work: Work): void;
   /** Whether it was lost before its release. */
   readonly lost: boolean;
   /** Resolves once the release has committed or the session has ended. Never rejects. */
@@ -86,7 +82,7 @@ export function runLockTask<Result>(
  * @param key names the locks in errors and traces
  * @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`; or what `work` throws
  */
-export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release'>, Result>(
+export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release' | 'signal'>, Result>(
   core: Core,
   key: string,
   take: () => Promise<Taken>,
@@ -97,15 +93,23 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release'>, Resul
     options = readOptions(options, semaphoreOptionNames);
     checkWork(work);
     const held = await traceLockWait(key, take);
+    const signal = signalOf(held);
     let result: Result;
+    let isCutShort = false;
     try {
       core.phase.throwIfReached('ending');
-      result = await inLockScope(() => work(held));
+      result = await handlerContext.extend({ signals: signal.nest() }, () =>
+        inLockScope(() => work(held)),
+      );
     } finally {
+      isCutShort = signal.isCutShort;
+      if (isCutShort) signal.reportVoid();
       await held.release();
     }
-    if (!held.lost) return result;
-    throw lockLost(key);
+    if (held.lost) throw lockLost(key);
+    if (!isCutShort || !core.phase.hasReached('interrupted')) return result;
+    const text = `a shutdown fired the signal of ${key} before its handler returned, so the work may be unfinished: run it again`;
+    throw new QuorateError('closing', text, { maybeApplied: true, details: { key } });
   });
 }
 
@@ -163,7 +167,7 @@ export async function acquire(
           // The application is closing what this handler would use.
           if (isDrained && interrupted.aborted && !isFromHook) throw interrupted.reason;
           if (turn === 'granted' && place.session.alive && deadline.over === undefined)
-            return new Hold(core, place, signal, isDrained ? handlerContext.current : {});
+            return new Hold(core, place, signal);
         }
       } catch (error) {
         void abandon(core, joining);
@@ -261,43 +265,28 @@ class Hold implements HeldLock {
   declare readonly signal: AbortSignal;
   readonly key: string;
   readonly fencingToken: number;
-  #owner: HandlerContext;
   readonly #core: Core;
   readonly #place: Place;
-  readonly #lazy = new LazySignal();
+  readonly #signal: HandlerSignal;
   readonly #unlisten: () => void;
   #lost: boolean | undefined;
   #releasing: Promise<void> | undefined;
 
-  constructor(core: Core, place: Place, signal: CancelSignal | undefined, owner: HandlerContext) {
+  constructor(core: Core, place: Place, signal: CancelSignal | undefined) {
     this.key = toText(place.key);
     this.fencingToken = place.token;
-    this.#owner = owner;
     this.#core = core;
     this.#place = place;
-    withSignal(this, this.#lazy);
+    this.#signal = new HandlerSignal(core.clock);
+    withSignal(this, this.#signal);
     const { phase } = core;
     // A lock that a shutdown hook takes is not one of the handlers that were interrupted before it.
     const shutdown = phase.signal(phase.hasReached('interrupted') ? 'ending' : 'interrupted');
-    // A handler that has only passed its signal to the lock has not seen it.
-    const passed = LazySignal.of(signal);
-    this.#unlisten = whenFired(
-      [place.session.lost, shutdown, passed?.unseen ?? signal],
-      (reason) => {
-        const onPassedSeen = passed?.onSeen;
-        const isStop =
-          onPassedSeen !== undefined || (reason === shutdown.reason && this.#owner.work);
-        const onSeen = (): void => {
-          onPassedSeen?.();
-          noteStopSeen(this.#owner);
-        };
-        this.#lazy.abort(() => reason, isStop ? onSeen : undefined);
-      },
-    );
-  }
-
-  giveTo(work: Work): void {
-    this.#owner = { ...this.#owner, work };
+    const { lost } = place.session;
+    this.#unlisten = whenFired([lost, shutdown, signal], (reason) => {
+      const own = lost.aborted ? 'lost-session' : shutdown.aborted ? 'stop' : undefined;
+      this.#signal.abort(() => reason, own ?? HandlerSignal.of(signal)?.interruption);
+    });
   }
 
   get lost(): boolean {
@@ -309,7 +298,8 @@ class Hold implements HeldLock {
       const { session } = this.#place;
       this.#lost = !session.alive;
       this.#unlisten();
-      this.#lazy.abort(released);
+      this.#signal.abort(released);
+      this.#signal.end();
       const stopWaiting = whenFired([session.lost], () => {
         // On plain etcd the release itself may discover that the lease was revoked.
         this.#lost ||= session.isLeaseGone;

@@ -14,12 +14,13 @@ import { hasCode, withOutcome } from '../backends/calls/failures.ts';
 import { namedKey, strictText } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
-import { wasCutShort } from '../runtime/interruptions.ts';
-import { inLockScope } from '../runtime/lock-scopes.ts';
+import { HandlerSignal, logVoid, signalOf, withSignal } from '../runtime/handler-signal.ts';
+import { abandoned, inLockScope } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
 import { Work } from '../runtime/work.ts';
 import { checkedJsonBytes } from '../values/formats.ts';
+import { unreadable, whileStoring } from '../values/unreadable.ts';
 import { WriteBuffer, type Writes } from '../writes/write-buffer.ts';
 import { commitCompletion } from './completion.ts';
 import {
@@ -38,6 +39,12 @@ const getKeyDespiteOverload: typeof getKey = { ...getKey, isEssential: () => tru
 export interface Run extends Held {
   /** Committed together with the completion of the run, or not at all. */
   readonly writes: Writes<string>;
+  /**
+   * Says that the work is done or handed over, as in `return run.finish()`. Without it, a return after a
+   * stop or a lost session has fired `signal` does not count, and the handler runs again.
+   * @returns `result`
+   */
+  finish<Result = void>(result?: Result): Result;
 }
 
 /** Options of `once()`. */
@@ -61,6 +68,14 @@ interface Done {
  * Limits the reruns, because a handler that blocks the event loop would lose its lock every time.
  */
 const runsPerCallMax = 3;
+
+/** The last two come from an unreadable result that the handler has passed on. */
+const unstorableCodes = [
+  'unsupported-value',
+  'request-too-large',
+  'answer-not-kept',
+  'step-limit',
+] as const;
 
 /** Runs `work` unless it has completed before, and returns the result of the run that completed. */
 export function once<Result>(
@@ -101,7 +116,8 @@ export function once<Result>(
         try {
           let done = await readDone(core, key, signal, getKeyDespiteOverload);
           if (done === undefined) {
-            done = await attempt(core, { key, held, work, keepMs });
+            const passed = HandlerSignal.of(signal);
+            done = await attempt(core, { key, held, work, keepMs, passed });
             maybeApplied = true;
           }
           if (done !== undefined) return resultOf(done, name) as Result;
@@ -119,43 +135,52 @@ interface Attempt {
   readonly key: string;
   readonly held: HeldLock;
   readonly keepMs: number | undefined;
+  /** The handler whose signal the caller has passed as an option. */
+  readonly passed: HandlerSignal | undefined;
   work(run: Run): unknown;
 }
 
 /** Resolves to undefined if this run was not recorded, or if the response that said so was lost. */
 async function attempt(
   core: Core,
-  { key, held, work, keepMs }: Attempt,
+  { key, held, work, keepMs, passed }: Attempt,
 ): Promise<Done | undefined> {
   core.phase.throwIfReached('ending');
   const buffer = new WriteBuffer(core);
-  const run = {
-    key: held.key,
-    signal: held.signal,
-    fencingToken: held.fencingToken,
-    writes: buffer.root(),
-  };
+  const signal = signalOf(held);
+  const { finish } = signal;
+  const run = { key: held.key, fencingToken: held.fencingToken, writes: buffer.root(), finish };
   const call = new Work({
     name: key,
     clock: core.clock,
     start: { client: core.client, revision: held.fencingToken },
     job: handlerContext.current.work?.job,
   });
-  buffer.owner = { work: call };
-  held.giveTo(call);
-  const value = await inLockScope(() => runWork(call, () => work(run)));
-  if (wasCutShort(call, call.job)) {
-    const code = core.phase.hasReached('interrupted') ? 'closing' : 'aborted';
-    throw new QuorateError(
-      code,
-      `${key} returned after it saw its signal, so it is not done: call once() again`,
-    );
+  const context = { work: call, signals: signal.nest(passed) };
+  const runsAgain = (): boolean =>
+    signal.interruption === 'lost-session' && !signal.isOuterInterrupted;
+  let value: unknown;
+  try {
+    value = await inLockScope(() => runWork(context, () => work(withSignal(run, signal))));
+  } catch (err) {
+    if (err === abandoned || signal.interruption === undefined) throw err;
+    logVoid(core.logger, { key, err }, 'once()', signal);
+    if (runsAgain()) return undefined;
+    signal.reportVoid();
+    throw err;
+  }
+  const cause = signal.voidedBy();
+  if (cause !== undefined) {
+    logVoid(core.logger, { key }, 'once()', cause);
+    if (runsAgain()) return undefined;
+    signal.reportVoid();
+    throw notDone(core, key, cause);
   }
   buffer.close('once()');
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {
-    const bytes = checkedJsonBytes(done);
+    const bytes = whileStoring(() => checkedJsonBytes(done));
     const completion = {
       puts: [[key, bytes]] as const,
       revision: 0,
@@ -170,9 +195,16 @@ async function attempt(
     if (typeof value === 'function' || typeof value === 'symbol') checkedJsonBytes(value);
     return await record({ value, ...stamp });
   } catch (error) {
-    if (!hasCode(error, 'unsupported-value') && !hasCode(error, 'request-too-large')) throw error;
+    if (!unstorableCodes.some((code) => hasCode(error, code))) throw error;
     return record({ lost: true, ...stamp });
   }
+}
+
+function notDone({ phase }: Core, key: string, { interruption }: HandlerSignal): QuorateError {
+  const stop = phase.hasReached('interrupted') ? 'closing' : 'aborted';
+  const text = `${key} returned after its signal had fired, so it is not done: call once() again, or return finish() if it has finished all the same`;
+  const code = interruption === 'lost-session' ? 'lock-lost' : stop;
+  return new QuorateError(code, text, { maybeApplied: true });
 }
 
 async function readDone(
@@ -187,7 +219,7 @@ async function readDone(
 
 function resultOf({ value, lost }: Done, name: string): unknown {
   if (lost !== true) return ordinary(value);
-  throw new QuorateError(
+  return unreadable(
     'answer-not-kept',
     `once("${name}") has completed, but its result was too large or not JSON, so it was not stored`,
   );

@@ -1,9 +1,9 @@
 /** One call of a queue's handler. It belongs to one attempt, unless its run stays in memory between them. */
 
-import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { countOfWire } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
@@ -13,7 +13,7 @@ import { jobWork } from '../items/job-work.ts';
 import { postponeMsOf } from '../items/pause-times.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { OutputWriter } from '../output/output-writer.ts';
-import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import { HandlerSignal, withSignal } from '../runtime/handler-signal.ts';
 import type { Work } from '../runtime/work.ts';
 import { checkedJsonText } from '../values/formats.ts';
 import { mistakeError } from '../workflows/mistakes.ts';
@@ -24,13 +24,12 @@ import { StepRunner } from '../workflows/step-runner.ts';
 import { WriteBuffer } from '../writes/write-buffer.ts';
 import type { AttemptInfo } from './work-options.ts';
 
-const slowToStopMs = 4_000;
 /** Stored in place of a result that is too large or not JSON. */
 export const resultNotKept = '';
 
 export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   host: Host;
-  readonly signal = new LazySignal();
+  readonly signal: HandlerSignal;
   readonly writes: WriteBuffer;
   /** That of `run.output`, which stays empty in a workflow. */
   writer: OutputWriter;
@@ -45,10 +44,10 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
 
   constructor(host: Host) {
     this.host = host;
+    this.signal = new HandlerSignal(host.context.core.clock);
     this.writer = new OutputWriter(host);
     this.work = jobWork(host, () => this.host.undecided);
     this.writes = new WriteBuffer(host.context.core, 2);
-    this.writes.owner = { work: this.work };
     this.writes.origin = shortLived(() =>
       originOf(this.host, `writes/${this.steps?.context.branch.path ?? ''}`),
     );
@@ -91,9 +90,11 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
       key: claim.key === undefined ? key : toText(claim.key),
       fencingToken: claim.token,
       writes: this.writes.root(),
+      finish: this.signal.finish,
       progress: (value: unknown) => this.host.progress(value),
       postpone: (delayMs: number) => {
         const postponeMs = postponeMsOf(delayMs);
+        this.#checkPostpone();
         const step = this.steps?.context.step;
         this.steps?.callbacks.postpone(step, postponeMs);
         if (step === undefined) this.postponeMs = postponeMs;
@@ -104,6 +105,15 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     addCalls(run, context, () => this.runner());
     this.#run = run;
     return withSignal(run, this.signal) as ItemRun;
+  }
+
+  /** The async context cannot show which step calls it, because limiters and pools mix that up. */
+  #checkPostpone(): void {
+    const { steps } = this;
+    if (!steps?.callbacks.isBusy || steps.records.isFromOldRun) return;
+    const text =
+      "run.postpone() was called while a step was running: use the step's own, as in run.step(name, ({ postpone }) => postpone(delayMs))";
+    throw new QuorateError('invalid-config', text);
   }
 
   #write(value: unknown): Promise<void> {
@@ -123,10 +133,14 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   /** Call it when the handler has returned. Returns the error to fail with, if it has left work behind. */
   returned(): QuorateError | undefined {
     this.#hasReturned = true;
-    const call = this.#needsEveryCall ? this.steps?.rules.unfinishedWork() : undefined;
-    return (
-      call && mistakeError(this.host.context, 'unawaitedCall', `returned before "${call.ref.name}"`)
-    );
+    const { context, details } = this.host;
+    const call = this.#needsEveryCall ? this.steps?.unfinishedWork() : undefined;
+    if (call === undefined) return undefined;
+    const error = mistakeError(context, 'unawaitedCall', `returned before "${call.ref.name}"`);
+    if (details.isChecked) return error;
+    // Release 0.8 let a handler leave any call.
+    warnOnce(error.message, context.core.logger);
+    return undefined;
   }
 
   /** The losers of a native race cannot always be told from forgotten calls. */
@@ -155,36 +169,4 @@ export function resultOf(
     core.logger.debug({ ...fields, err }, 'the result of a queue item is not JSON');
     return resultNotKept;
   }
-}
-
-/**
- * Whether an aborted handler ignores its signal for so long that its slot must be freed. Otherwise each
- * retry of an item that hangs would take another slot, until none is left.
- */
-export async function isStuck(
-  { core, name }: QueueContext,
-  abandonAfterMs: number,
-  itemFields: object,
-  stopped: CancelSignal,
-): Promise<boolean> {
-  const isStuckAfter = async (delayMs: number): Promise<boolean> => {
-    await core.client.rest(delayMs, stopped);
-    return !stopped.aborted && !core.client.closed.aborted;
-  };
-  const fields = { ...itemFields, abandonAfterMs };
-  if (abandonAfterMs > slowToStopMs) {
-    if (!(await isStuckAfter(slowToStopMs))) return false;
-    core.logger.warn(
-      fields,
-      'a queue handler ignores its signal and still holds a slot: pass the signal to what it awaits',
-    );
-  }
-  const leftMs = abandonAfterMs > slowToStopMs ? abandonAfterMs - slowToStopMs : abandonAfterMs;
-  if (!(await isStuckAfter(leftMs))) return false;
-  core.logger.error(
-    fields,
-    'abandoned a queue handler that did not stop: its slot is free, but its code may still run',
-  );
-  core.abandonedHandlers.set(name, (core.abandonedHandlers.get(name) ?? 0) + 1);
-  return true;
 }

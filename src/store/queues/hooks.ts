@@ -11,6 +11,7 @@ import { name as isName } from '../../primitives/shape.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { signalOf, withSignal } from '../runtime/handler-signal.ts';
 import { bytes } from '../values/formats.ts';
 import { itemInfo } from './item-info.ts';
 import type { ItemHook, QueueWorkOptions } from './work-options.ts';
@@ -73,7 +74,8 @@ export function hookWorker<Value>(
     // The cached cluster time is fresh, because the response to the claim has just updated it.
     const reply = { blobs: body ? [body] : [], nowMs: core.executor.cluster.nowMs };
     const item = await itemInfo(context, described, reply);
-    await hook.run(item, { attempt: run.attempt, signal: run.signal, writes: run.writes });
+    const { attempt, writes, finish } = run;
+    await hook.run(item, withSignal({ attempt, writes, finish }, signalOf(run)));
   };
   return new Worker(notices, handle, options);
 }

@@ -3,7 +3,6 @@
 import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
-import { shortLived } from '../../base/short-lived.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
@@ -16,11 +15,11 @@ import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import { keepingClaim } from '../items/claim-extension.ts';
 import { completeJob } from '../items/completion.ts';
-import { type ItemRun, isPermanent } from '../items/item-run.ts';
+import type { ItemRun } from '../items/item-run.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { ClaimOutput } from '../output/output-writer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
-import { noteStopSeen, wasCutShort } from '../runtime/interruptions.ts';
+import { type HandlerSignal, type Interruption, logVoid } from '../runtime/handler-signal.ts';
 import { latestLockScope } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
@@ -38,8 +37,9 @@ import type { EncodedWrites } from '../writes/write-buffer.ts';
 import { AttemptTimeout, type TimedAttempt } from './attempt-timeout.ts';
 import { awaitBackup, mustAwaitBackup } from './derived-start.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
-import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
+import { Handling, resultNotKept, resultOf } from './handling.ts';
 import type { OldCode } from './old-code.ts';
+import { isStuck } from './stuck-handlers.ts';
 import type { Listeners } from './work-options.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
@@ -50,8 +50,6 @@ export interface AttemptOwner {
   readonly handler: ItemHandler<unknown>;
   /** Fires when the worker stops starting handlers. */
   readonly quit: CancelSignal;
-  /** Whether the worker has aborted its running handlers. */
-  readonly stopping: boolean;
   /** Whether the worker has used half of its `drainMs`. */
   isDrainEnding(): boolean;
   readonly abandonAfterMs: number;
@@ -69,7 +67,8 @@ interface Returned {
   readonly result: unknown;
   readonly writes: EncodedWrites | undefined;
 }
-type Outcome = Returned | { readonly error: unknown };
+/** Decided as soon as the handler settles, so a later signal changes nothing. */
+type Outcome = (Returned | { readonly error: unknown }) & { readonly isVoid: boolean };
 
 const isEndRejected = (error: unknown): boolean =>
   isRejection(error) || hasCode(error, 'workflow-mismatch');
@@ -114,8 +113,12 @@ export class ItemAttempt implements TimedAttempt {
     this.#span = startItemSpan(owner.context.name, this.id, details);
   }
 
+  get signal(): HandlerSignal {
+    return this.#handling.signal;
+  }
+
   get abortReason(): unknown {
-    return this.#handling.signal.reason;
+    return this.signal.reason;
   }
 
   get work(): Work {
@@ -154,6 +157,7 @@ export class ItemAttempt implements TimedAttempt {
     const { keptRuns, handler } = this.#owner;
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
     const handling = this.#handling;
+    const { signal, work } = handling;
     let outcome: Outcome | undefined;
     try {
       if (keptRuns.has(this.id) && (await keptRuns.resume(this, (kept) => this.#adopt(kept))))
@@ -164,19 +168,21 @@ export class ItemAttempt implements TimedAttempt {
       if ((!mustAwaitBackup(this) || (await this.#awaitBackup())) && this.#mayStart()) {
         this.#owner.listeners.onStarted?.(handling.info);
         const handle = () =>
-          handlerContext.enter({ work: handling.work }, () =>
+          handlerContext.enter({ work, signals: [signal] }, () =>
             handler(value, handling.createRun(key)),
           );
         const result = await (this.#span ? this.#span.enter(handle) : handle());
+        const isVoid = signal.voidedBy() !== undefined;
         handling.writes.close('handler');
         const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
-        outcome = { result, writes };
+        outcome = { result, writes, isVoid };
       }
     } catch (error) {
-      outcome = { error };
+      outcome = { error, isVoid: signal.interruption !== undefined };
     }
     handling.writer.close(true);
-    handling.work.settled();
+    work.settled();
+    signal.end();
     // If the run stayed in memory while it was suspended, a later attempt has taken it over.
     return handling.host.#settle(outcome);
   }
@@ -202,20 +208,19 @@ export class ItemAttempt implements TimedAttempt {
   async #settle(outcome: Outcome | undefined): Promise<void> {
     const { postponeMs, steps } = this.#handling;
     const isSuspended = steps?.state.isSuspended === true;
-    const isCutShort = outcome !== undefined && wasCutShort(this.work, this.work);
-    if (outcome !== undefined && postponeMs === undefined && !isCutShort)
+    const isVoid = outcome?.isVoid === true;
+    if (outcome !== undefined && postponeMs === undefined && !isVoid)
       steps?.patches.checkEnd(steps.root, outcome);
     if (outcome !== undefined && has(outcome, 'error')) {
       const { error } = outcome;
       if (isSuspended) return steps.state.threwLate(error);
-      const isLast = isFinalFailure(this, { err: error, steps, isFatal: this.#isFatal });
+      const isLast = !isVoid && isFinalFailure(this, { err: error, steps, isFatal: this.#isFatal });
       if (steps !== undefined) await steps.state.settled(isLast ? 'failed' : 'threw');
       // What rejects after its signal has fired may have had its effect.
       this.#endHandler(this.aborted ? 'unknown' : 'stopped');
-      return void this.#decide(() => this.#interruptedOrFailed(error));
+      return void this.#decide(() => (isVoid ? this.#void(error) : this.#fail(error)));
     }
-    const isDone = outcome !== undefined && postponeMs === undefined && !isCutShort;
-    if (isCutShort) this.#logInterrupted();
+    const isDone = outcome !== undefined && postponeMs === undefined && !isVoid;
     const mistake = isDone ? this.#handling.returned() : undefined;
     if (mistake !== undefined && !isSuspended) steps!.reject(mistake, []);
     if (steps !== undefined) await steps.state.settled('returned');
@@ -227,7 +232,10 @@ export class ItemAttempt implements TimedAttempt {
       return;
     }
     this.#endHandler(isDone ? 'returned' : 'stopped');
-    void this.#decide(() => (isDone ? this.#complete(outcome) : this.#release(postponeMs ?? 0)));
+    void this.#decide(() => {
+      if (isDone) return this.#complete(outcome);
+      return isVoid && postponeMs === undefined ? this.#void() : this.#release(postponeMs ?? 0);
+    });
   }
 
   /** Starts the timer of the visibility timeout, unless the handler was quick enough to need none. */
@@ -236,27 +244,20 @@ export class ItemAttempt implements TimedAttempt {
       this.#timing.restart(this.details.leftMs - elapsedMs);
   }
 
-  /** @param isStop the worker is stopping, so a handler that sees the signal and returns has not finished */
-  abort(reason: unknown, isStop = false): void {
+  abort(reason: unknown, interruption?: Interruption): void {
     this.aborted = true;
     this.#unwanted?.fire(reason);
-    const onSeen = isStop ? shortLived(() => noteStopSeen({ work: this.work })) : undefined;
-    if (this.#handling.host === this)
-      handlerContext.extend({ stopping: isStop ? { work: this.work } : undefined }, () =>
-        this.#handling.signal.abort(() => reason, onSeen),
-      );
-    this.steps?.state.abort(isStop);
+    if (this.#handling.host === this) this.signal.abort(() => reason, interruption);
+    this.steps?.state.abort();
     for (const writer of this.output?.unrecorded.values() ?? []) writer.interrupt();
     if (this.#ending !== undefined || this.#stopped !== undefined) return;
     this.#stopped = new CancelController();
-    void isStuck(this.context, this.#owner.abandonAfterMs, this.logFields, this.#stopped).then(
-      (is) => {
-        if (!is) return;
-        this.context.core.work.abandon(this.work);
-        this.#endHandler('unknown');
-        void this.#decide(() => this.#release(0));
-      },
-    );
+    void isStuck(this, this.#owner.abandonAfterMs, this.#stopped).then((is) => {
+      if (!is) return;
+      this.context.core.work.abandon(this.work);
+      this.#endHandler('unknown');
+      void this.#decide(() => (this.session.alive ? this.#release(0) : this.#void()));
+    });
   }
 
   lose(cancelled: boolean): void {
@@ -313,7 +314,7 @@ export class ItemAttempt implements TimedAttempt {
   fail(error: unknown): void {
     this.#isFatal = true;
     this.#endHandler('stopped');
-    void this.#decide(() => this.#interruptedOrFailed(error));
+    void this.#decide(() => (this.signal.interruption ? this.#void(error) : this.#fail(error)));
   }
 
   continueAsNew(body: Uint8Array): void {
@@ -346,9 +347,7 @@ export class ItemAttempt implements TimedAttempt {
 
   interrupted(delayMs: number): void {
     this.#endHandler('stopped');
-    void this.#decide(() =>
-      this.aborted ? this.#interruptedOrFailed(this.abortReason) : this.#release(delayMs),
-    );
+    void this.#decide(() => (this.aborted ? this.#void(this.abortReason) : this.#release(delayMs)));
   }
 
   resume(lingerMs: number): void {
@@ -449,36 +448,29 @@ export class ItemAttempt implements TimedAttempt {
     return false;
   }
 
-  #failToEnd(err: unknown): Promise<void> {
+  #failToEnd(err: unknown): Promise<unknown> {
     this.#isFatal ||= hasCode(err, 'workflow-mismatch');
     return this.#fail(err);
   }
 
-  #interruptedOrFailed(err: unknown): Promise<unknown> {
+  /** Ends an attempt whose outcome does not count. */
+  async #void(err: unknown = undefined): Promise<unknown> {
+    const { signal } = this;
+    logVoid(this.context.core.logger, { ...this.logFields, err }, 'a queue item', signal);
+    if (signal.interruption === 'stop') return this.#release(this.#handling.postponeMs ?? 0);
+    // The session's lease now expires, and the store handles the item as after any crash.
+    return this.#span?.fail(err ?? signal.reason);
+  }
+
+  async #fail(err: unknown): Promise<unknown> {
     if (this.#isFatal && err instanceof MissingPatch) return this.#owner.oldCode.putBack(this, err);
-    if (!this.#owner.stopping || isPermanent(err)) return this.#fail(err);
-    this.#logInterrupted(err);
-    return this.#release(0);
-  }
-
-  #logInterrupted(err?: unknown): void {
-    const text = 'a queue item was interrupted by a shutdown and will run again';
-    this.context.core.logger.info({ ...this.logFields, err }, text);
-  }
-
-  async #fail(err: unknown): Promise<void> {
     const failed = { err, steps: this.steps, isFatal: this.#isFatal };
     this.#span?.fail(err);
-    // The session's lease now expires, and the store handles the item as after any crash.
-    if (!this.session.alive && !isPermanent(err))
-      return this.context.core.logger.warn(
-        { ...this.logFields, err },
-        'a lost session interrupted a queue item',
-      );
     if (this.output !== undefined) await this.output.flush();
     await reportFailure(this, failed);
     const isFinal = isFinalFailure(this, failed);
     this.#owner.listeners.onAttemptFailed?.({ ...this.#handling.info, isFinal }, err);
+    return undefined;
   }
 
   #release(delayMs: number): Promise<unknown> {

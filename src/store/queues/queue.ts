@@ -38,7 +38,6 @@ import type { QueueContext } from '../items/queue-context.ts';
 import { followOutput, outputSoFar } from '../output/output-reader.ts';
 import type { OutputOptions, OutputReader, OutputSoFar } from '../output/types.ts';
 import type { Core } from '../runtime/core.ts';
-import { answerPush, beginPush } from '../runtime/interruptions.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -147,8 +146,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const context = this.#context;
         const described = describePush(context, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
-        const pushing = new PendingPush(context, described, options).start(body, this.#settings);
-        return answerPush(beginPush(described.push), pushing);
+        return new PendingPush(context, described, options).start(body, this.#settings);
       }),
     );
   }
@@ -176,8 +174,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
         const { value, ...itemOptions } = item;
         return writes.push<Given>(this, value, itemOptions);
       });
-      const pushing = this.#pushAll(ids, buffer.encode(), options);
-      return answerPush(buffer.directPush, pushing);
+      return this.#pushAll(ids, buffer.encode(), options);
     };
     return core.startCall('value', () => tracePush(this.name, start));
   }
@@ -192,8 +189,8 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
 
   /**
    * Runs `work` for each item until `signal` fires or the store closes. Returning completes the item, and
-   * throwing fails the attempt. A handler that returns after seeing a stop in its `signal` runs again, unless
-   * it has pushed a follow-up. The worker survives outages.
+   * throwing fails the attempt. After a stop or a lost session has fired its `signal`, neither counts, and the
+   * item runs again: see `run.finish()`. The worker survives outages.
    *
    * @throws QuorateError `invalid-config`, or `native-store-required` for options that the backend lacks
    */
@@ -207,7 +204,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
     const { concurrency: given = 1, signal } = options;
     const concurrency = concurrencyOf(this.#context, given);
     const { core, name } = this.#context;
-    const drainMs = ifGiven('drainMs', options.drainMs, durationOf) ?? 0;
+    const drainMs = ifGiven('drainMs', options.drainMs, durationOf) ?? core.drainMsDefault;
     const abandonAfterMs =
       ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
     const hooks = hooksOf(options);

@@ -5,7 +5,6 @@ import { type SendOutcome, sendOrStart } from '../../primitives/workflow/send-or
 import { idText, itemOptionNames, readId, type SendOptions } from '../items/options.ts';
 import { describePush } from '../items/push-args.ts';
 import type { QueueContext } from '../items/queue-context.ts';
-import { answerPush, beginPush } from '../runtime/interruptions.ts';
 import { fenceOf, writeOptionNames } from '../runtime/options.ts';
 import { encodeForCall, type Format } from '../values/formats.ts';
 import type { ItemOptions } from '../writes/item-options.ts';
@@ -46,15 +45,13 @@ export async function sendOrStartRun(
   const event = describeEvent(queue, given, options);
   // A run may send an event to itself, which is no push of its own id.
   const { push } = describePush(context, { ...options, id: idText(given[0]), ifExists: 'ignore' });
-  const direct = beginPush({ queue });
   const args = { ...event, start: push, holding: fenceOf(options.holding) };
   const encoding = encodeForCall(format as Format<unknown>, start, core.executor.cluster);
   // Without a pause, the event keeps its place among the caller's other writes.
   const blobs = [ArrayBuffer.isView(encoding) ? encoding : await encoding];
-  const sending = new Promise<SendOutcome>((resolve, reject) => {
+  return new Promise<SendOutcome>((resolve, reject) => {
     const proceed = (): void =>
       resolve(core.executor.run(sendOrStart, args, options, blobs).then(({ value }) => value));
     settings.before({ proceed, reject }, options, { rule: sendOrStart, args, blobs }, [push]);
   });
-  return answerPush(direct, sending);
 }

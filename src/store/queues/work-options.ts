@@ -5,7 +5,7 @@ import type { LiveConcurrency } from './concurrency.ts';
 import type { ItemInfo } from './item-info.ts';
 
 /** What `onFailed` and `onCancelled` receive besides the item. `writes` commit when the hook returns. */
-export type HookRun = Pick<ItemRun, 'attempt' | 'signal' | 'writes'>;
+export type HookRun = Pick<ItemRun, 'attempt' | 'signal' | 'writes' | 'finish'>;
 
 export type ItemHook<Value> = (item: ItemInfo<Value>, run: HookRun) => unknown;
 
@@ -31,9 +31,9 @@ export interface QueueWorkOptions<Value = unknown> {
    * value 0 pauses this worker. Lowering it aborts nothing. Default 1.
    */
   readonly concurrency?: number | LiveConcurrency;
-  /** Stops the worker and aborts the signals of its handlers. Default: none. */
+  /** Stops the worker, and after `drainMs` aborts the signals of its handlers. Default: none. */
   readonly signal?: AbortSignal;
-  /** After `signal` has fired, how long running handlers may go on before theirs fire. Default 0. */
+  /** After `signal` has fired, how long running handlers may go on before theirs fire. Default 3,000, and 0 in `memoryStore()`. */
   readonly drainMs?: number;
   /** Overrides the queue option for this worker. Default: that of the queue. */
   readonly abandonAfterMs?: number;

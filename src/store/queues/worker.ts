@@ -102,10 +102,6 @@ export class Worker implements AttemptOwner {
     return this.#quit;
   }
 
-  get stopping(): boolean {
-    return this.#stop.aborted;
-  }
-
   get #isPaused(): boolean {
     const { core, queue } = this.context;
     return this.#concurrency.value === 0 || awaitedQueuesOf(core).pauses(queue);
@@ -119,7 +115,7 @@ export class Worker implements AttemptOwner {
   async #run(): Promise<void> {
     const { core, name } = this.context;
     whenFired([this.#stop], (reason) => {
-      for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason, true);
+      for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason, 'stop');
       this.#changed();
     });
     whenFired([this.#quit], () => this.#changed());
@@ -363,7 +359,7 @@ export class Worker implements AttemptOwner {
     this.#unlistenSession = whenFired([session.lost], (reason) => {
       for (const attempt of this.#attempts) {
         if (attempt.session !== session) continue;
-        attempt.abort(reason);
+        attempt.abort(reason, 'lost-session');
         if (!session.wasBlocked && !this.#quit.aborted) this.#reportLost(attempt);
       }
       // The store may have been restored to an earlier state.

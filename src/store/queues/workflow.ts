@@ -131,8 +131,8 @@ export class Workflow<
 
   /**
    * Runs `work` for each item until `signal` fires or the store closes. Returning completes the item, and
-   * a step's failure that is not caught fails it. A handler or step that returns after seeing a stop in its
-   * `signal` runs again, unless it has pushed a follow-up.
+   * a step's failure that is not caught fails it. After a stop or a lost session has fired the `signal` of
+   * a handler or step, its outcome does not count, and it runs again: see `finish()`.
    *
    * @throws QuorateError `invalid-config`, `native-store-required`
    */

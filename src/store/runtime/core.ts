@@ -23,10 +23,14 @@ export interface CoreOptions {
   readonly leavesCluster?: boolean;
 }
 
+export const drainMsDefault = 3_000;
+
 export class Core {
   readonly #instance: CoreOptions['instance'];
   /** Whether closing hands over a vote or seals a backup. */
   readonly leavesCluster: boolean;
+  /** How long `work()` and `close()` let handlers go on before their signal, so that short work finishes. */
+  drainMsDefault = drainMsDefault;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly client: RetryingClient;

@@ -27,8 +27,8 @@ export interface LockScope {
 export interface HandlerContext {
   /** The innermost job, scheduled run or `once()`. */
   readonly work?: Work | undefined;
-  /** The job or step whose signal has called this listener. */
-  readonly stopping?: HandlerContext | undefined;
+  /** The signals of the handlers around the caller, innermost last. Each is a `HandlerSignal`. */
+  readonly signals?: readonly object[] | undefined;
   /** The branch of a workflow, and the step if the caller is in its callback. */
   readonly call?: { readonly branch: object; readonly step?: object } | undefined;
   /** The `lock()` calls around the caller, innermost first. */
@@ -41,7 +41,6 @@ interface AsyncContexts {
   /** The part of AsyncLocalStorage that is used. */
   readonly storage: {
     run<Result>(context: HandlerContext, callback: () => Result): Result;
-    enterWith(context: HandlerContext): void;
     getStore(): HandlerContext | undefined;
   };
   bind<Args extends unknown[], Result>(
@@ -79,13 +78,6 @@ class HandlerContexts {
     return this.enter({ ...this.current, ...changes }, callback);
   }
 
-  /** Gives the rest of this synchronous run, and what it starts, a copy of its context. */
-  fork(): HandlerContext {
-    const copy = { ...this.current };
-    this.#storage?.enterWith(copy);
-    return copy;
-  }
-
   /** Runs what a handler may start but does not own, such as a worker or a listener. */
   leave<Result>(callback: () => Result): Result {
     return this.enter(outside, callback);
@@ -97,12 +89,12 @@ export const handlerContext: HandlerContexts = new HandlerContexts();
 
 /** Calls a handler that is not a queue's. */
 export async function runWork<Result>(
-  work: Work,
+  context: HandlerContext & { readonly work: Work },
   handle: () => Result | Promise<Result>,
 ): Promise<Result> {
   try {
-    return await handlerContext.extend({ work }, handle);
+    return await handlerContext.extend(context, handle);
   } finally {
-    work.settled();
+    context.work.settled();
   }
 }

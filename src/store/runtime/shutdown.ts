@@ -18,6 +18,8 @@ import { after, endsWithin } from '../../ports/sleep.ts';
 import type { Core } from './core.ts';
 
 export const graceMsDefault = 5_000;
+/** A short grace period must still leave handlers time to clean up after their signal. */
+const drainShareMax = 0.75;
 /** How long a removed member's store waits for its last requests: enough for one failover. */
 const removedFarewellMs = 3_000;
 
@@ -34,8 +36,8 @@ export interface Application {
 }
 
 interface Plan {
-  /** For steps 2 and 3 together. */
-  readonly drainMs: number;
+  /** For steps 2 and 3 together. Default: the first part of `graceMs`. */
+  readonly drainMs: number | undefined;
   /** For handlers after their signal. */
   readonly graceMs: number;
   /** With one, the sequence stops after step 4. */
@@ -57,7 +59,8 @@ export function retire({ client, leavesCluster }: Core): void {
 /** Resolves to whether the handlers have stopped in time. */
 export async function shutDown(core: Core, plan: Plan): Promise<boolean> {
   const { phase, tasks, client } = core;
-  const { drainMs, graceMs, application } = plan;
+  const { graceMs, application } = plan;
+  const drainMs = plan.drainMs ?? Math.min(core.drainMsDefault, drainShareMax * graceMs);
   const { farewellMs } = client.backend;
   retire(core);
   if (core.leavesCluster) tasks.holdRejections();
@@ -75,8 +78,11 @@ export async function shutDown(core: Core, plan: Plan): Promise<boolean> {
     return endsWithin(clock, graceMs, stopped);
   }
 
+  const startedMs = core.clock.monotonicMs();
   if (drainMs > 0) await tasks.drain(drainMs);
-  const haveStopped = await tasks.end(graceMs, farewellMs);
+  const drainedMs = Math.min(drainMs, core.clock.monotonicMs() - startedMs);
+  const leftMs = plan.drainMs === undefined ? graceMs - drainedMs : graceMs;
+  const haveStopped = await tasks.end(leftMs, farewellMs);
   await disconnect(core, farewellMs);
   return haveStopped;
 }

@@ -28,7 +28,7 @@ export interface WorkInit {
  * How long code that a failed handler has left running counts as that handler's, as the rest of a
  * `Promise.all()` does. Without a limit, a consumer that it has started would hold every key from then on.
  */
-const leftRunningMs = 10 * 60_000;
+export const leftRunningMs = 10 * 60_000;
 
 export class Work {
   readonly init: WorkInit;

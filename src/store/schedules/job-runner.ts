@@ -10,6 +10,7 @@ import { describeFailure } from '../items/failure-text.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
+import { type HandlerSignal, withSignal } from '../runtime/handler-signal.ts';
 import { traceScheduledRun } from '../runtime/tracing.ts';
 import { Work } from '../runtime/work.ts';
 import { type EncodedWrites, WriteBuffer } from '../writes/write-buffer.ts';
@@ -178,7 +179,6 @@ export class JobRunner {
     const { name, work, pushIds } = this.#job;
     const { time, attempt } = running;
     const buffer = new WriteBuffer(this.#core, ownOperations);
-    buffer.owner = { work: run };
     // Two manual runs can have the same time.
     if (!running.manual && this.#core.executor.cluster.isNative)
       buffer.origin = () => ({
@@ -186,9 +186,10 @@ export class JobRunner {
         path: ['schedule', name, time],
         pushIds,
       });
-    const call = (signal: AbortSignal) =>
-      runWork(run, () =>
-        work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt }),
+    const given = { key, fencingToken, writes: buffer.root(), time: new Date(time), attempt };
+    const call = (signal: HandlerSignal) =>
+      runWork({ work: run, signals: [signal] }, () =>
+        work(withSignal({ ...given, finish: signal.finish }, signal)),
       );
     const unwatch = this.#longRuns.watch(time);
     try {

@@ -7,8 +7,7 @@ import { after } from '../../ports/sleep.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
-import { noteStopSeen, wasCutShort } from '../runtime/interruptions.ts';
-import { LazySignal } from '../runtime/lazy-signal.ts';
+import { HandlerSignal, logVoid } from '../runtime/handler-signal.ts';
 import type { Work } from '../runtime/work.ts';
 import { lateMsMax } from './due-times.ts';
 import type { JobDefinition } from './options.ts';
@@ -55,14 +54,14 @@ export class LongRuns {
     return Math.min(nextMs + lateMsMax, times.next(nextMs) ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Runs one attempt, and rejects if a stop has cut it short. At the timeout it fires the attempt's signal, and rejects at once. */
-  async limit(held: HeldLock, run: Work, work: (signal: AbortSignal) => unknown): Promise<void> {
+  /** Runs one attempt, and rejects if its outcome is void. At the timeout it fires the attempt's signal, and rejects at once. */
+  async limit(held: HeldLock, run: Work, work: (signal: HandlerSignal) => unknown): Promise<void> {
     const { name, timeoutMs = Number.POSITIVE_INFINITY } = this.#job;
-    const own = new LazySignal();
+    const own = new HandlerSignal(this.#core.clock);
     const unlisten = whenFired([held.signal], (reason) => {
       // A run that stops its own schedule has not been interrupted.
-      const isStop = !held.lost && handlerContext.current.work?.job !== run;
-      own.abort(() => reason, isStop ? () => noteStopSeen({ work: run }) : undefined);
+      const isOwnStop = handlerContext.current.work?.job === run;
+      own.abort(() => reason, held.lost ? 'lost-session' : isOwnStop ? undefined : 'stop');
     });
     let cancel: Cancel | undefined;
     try {
@@ -73,10 +72,15 @@ export class LongRuns {
           reject(error);
           own.abort(() => error);
         });
-        Promise.resolve(work(own.signal)).then(resolve, reject);
+        Promise.resolve(work(own)).then(resolve, reject);
       });
-      if (held.signal.aborted && wasCutShort(run, run)) throw held.signal.reason;
+      if (own.voidedBy() !== undefined) throw own.reason;
+    } catch (err) {
+      if (own.interruption !== undefined)
+        logVoid(this.#core.logger, { job: name, err }, 'a run of a job', own);
+      throw err;
     } finally {
+      own.end();
       cancel?.();
       unlisten();
     }

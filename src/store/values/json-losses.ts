@@ -38,6 +38,24 @@ export function findLoss(value: unknown, depth = 0): Loss | undefined {
   return undefined;
 }
 
+/** Whether an instance keeps all its state out of sight, so that its JSON is `{}`. */
+export function isOpaque(value: object): boolean {
+  if (isPlainObject(value) || Object.keys(value).length > 0) return false;
+  const type = typeOf(value);
+  return type === 'Object' ? hasGetters(value) : !['String', 'Boolean', 'Number'].includes(type);
+}
+
+export const typeOf = (value: object): string =>
+  Object.prototype.toString.call(value).slice('[object '.length, -1);
+
+/** The last prototype is left out: it is `Object.prototype`, which has the getter `__proto__`. */
+function hasGetters(instance: object): boolean {
+  const prototype: object | null = Object.getPrototypeOf(instance);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return false;
+  const descriptors = Object.values(Object.getOwnPropertyDescriptors(prototype));
+  return descriptors.some((each) => Object.hasOwn(each, 'get')) || hasGetters(prototype);
+}
+
 function lossOfInstance(value: object, hasToJson: boolean): Loss | undefined {
   if (ArrayBuffer.isView(value))
     return lossOf('binary data', 'base64 text, or use the format `bytes`');
@@ -47,13 +65,13 @@ function lossOfInstance(value: object, hasToJson: boolean): Loss | undefined {
   if (isMap(value)) return lossOf('a Map', 'Object.fromEntries(map)');
   if (isSet(value)) return lossOf('a Set', '[...set]');
   if (isError(value)) return lossOf('an Error', 'its message');
-  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  const type = typeOf(value);
   if (type === 'Promise') return lossOf('a Promise', 'its awaited value');
   if (type === 'Number') return findLoss(Number(value));
-  // Other built-in types, such as RegExp and Headers, keep their state out of sight.
-  const isOpaque =
-    !['Object', 'String', 'Boolean'].includes(type) && Object.keys(value).length === 0;
-  return isOpaque ? lossOf(`an object of type ${type}`, 'its contents as plain data') : undefined;
+  if (!isOpaque(value)) return undefined;
+  return type === 'Object'
+    ? lossOf('an instance with only private fields', 'plain data, or give its class a toJSON()')
+    : lossOf(`an object of type ${type}`, 'its contents as plain data');
 }
 
 const lossOf = (what: string, remedy: string): Loss => ({ what, remedy, path: '' });

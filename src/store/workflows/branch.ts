@@ -17,6 +17,18 @@ export type CallState =
   /** It has returned, or never will because its branch has lost. */
   | 'ended';
 
+/** The journal records a child as a step, and a sleep until a date as a sleep. */
+export const recordedAs = {
+  step: 'step',
+  child: 'step',
+  sleep: 'sleep',
+  date: 'sleep',
+  wait: 'wait',
+  race: 'race',
+  map: 'race',
+  patch: 'patch',
+} as const;
+
 export type Outcome = { readonly value: unknown } | { readonly error: unknown };
 
 /** One call of `step`, `sleep`, `waitFor`, `invoke`, `race`, `map` or `patched`. */
@@ -97,6 +109,8 @@ export class Branch {
   readonly failures: Failure[] = [];
   /** The `order` of the latest failure after which it made another call. */
   caught = 0;
+  /** When one of its calls last failed beside open ones, as a `returnedAt`. See `left-calls.ts`. */
+  failedAt: number | undefined;
   /** The latest outcome that it or a descendant has had. */
   last: Step | undefined;
   /** Set when it has lost in this execution: the last lock scope that was opened before the race. */
@@ -167,4 +181,11 @@ export class Branch {
       return (call.order ?? 0) > this.caught && !isLeft ? reruns : [];
     });
   }
+}
+
+export const isWorking = ({ state }: Call): boolean => state === 'working';
+
+/** A loser's call never returns, so it cannot release the locks that it took in the race. */
+export function releaseLocks({ locks, branch }: Call): void {
+  for (const lock of locks) if (lock.number > branch.closedAfterLock!) lock.abandon(() => {});
 }

@@ -1,14 +1,21 @@
 /**
- * The exact form of a step's result, which keeps what JSON would empty: maps, sets, bytes and numbers.
+ * The exact form of a step's result, which keeps what JSON would empty: maps, sets, errors, bytes and numbers.
  * It is JSON in which every array starts with a type tag. The form is stored, so tags may only be added.
  * All else is as in JSON: a `Date` is a string, and an instance is a plain object.
  */
-import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson, toJsonOf } from '../../base/json.ts';
-import { isMap, isSet } from '../../base/type-checks.ts';
+import { isError, isMap, isSet } from '../../base/type-checks.ts';
 import type { Step } from '../../primitives/workflow/step-record.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import {
+  failureMessage,
+  recordFailure,
+  reviveFailure,
+  wasThrown,
+} from '../items/recorded-failure.ts';
 import { jsonText } from '../values/formats.ts';
-import { findLoss } from '../values/json-losses.ts';
+import { findLoss, isOpaque, typeOf } from '../values/json-losses.ts';
+import { unreadable } from '../values/unreadable.ts';
 
 /** `Buffer` is missing in browsers. */
 const globals: Record<string, { from(items: unknown): unknown } | undefined> = Object(globalThis);
@@ -36,15 +43,20 @@ export function plainText(result: unknown): string {
 export function exactText(result: unknown, lengthMax: number, step: string): string | undefined {
   if (findLoss(result) === undefined) return undefined;
   try {
-    return encode(result, lengthMax);
+    return encode(result, lengthMax, step);
   } catch {
     const text = `a map, set or ArrayBuffer in the result of step "${step}" is too large or has a cycle: return less`;
-    return encode(result, lengthMax, text);
+    return encode(result, lengthMax, step, text);
   }
 }
 
 /** @param standIn the message of the error that replaces each value whose JSON is `{}` */
-function encode(result: unknown, lengthMax: number, standIn?: string): string | undefined {
+function encode(
+  result: unknown,
+  lengthMax: number,
+  step: string,
+  standIn?: string,
+): string | undefined {
   let left = lengthMax;
   let isNeeded = false;
   // Each value takes at least a character, which bounds the work.
@@ -66,7 +78,7 @@ function encode(result: unknown, lengthMax: number, standIn?: string): string | 
     if (typeof value === 'function') return undefined;
     if (typeof value !== 'object' || value === null) return value;
     if (Array.isArray(value)) return tagged('Array', value);
-    const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+    const type = typeOf(value);
     const isHidden = isMap(value) || isSet(value) || type === 'ArrayBuffer' || type === 'DataView';
     if (standIn !== undefined && isHidden) return tagged('Unstorable', [standIn]);
     if (isMap(value)) return tagged('Map', value);
@@ -78,6 +90,10 @@ function encode(result: unknown, lengthMax: number, standIn?: string): string | 
       return tagged(Object(globals.Buffer).isBuffer?.(value) ? 'Buffer' : type, [bytes.toBase64()]);
     }
     if (ArrayBuffer.isView(value)) return tagged(type, value as Float64Array);
+    // Release 0.9 reads only the message of this tag, so an error is unreadable there, and not empty.
+    if (isError(value))
+      return tagged('Unstorable', [emptiedText(value, step), recordFailure(value), { ...value }]);
+    if (isOpaque(value)) return tagged('Unstorable', [emptiedText(value, step)]);
     return Object.fromEntries(
       Object.entries(value).map(([name, item]) => [name, convert(item, name)]),
     );
@@ -88,16 +104,23 @@ function encode(result: unknown, lengthMax: number, standIn?: string): string | 
   return isNeeded ? text : undefined;
 }
 
-/** A handler that ignores the result goes on, and one that uses it fails. */
-function unreadable(message: string, onRead: (error: Error) => void): object {
-  const fail = (): never => {
-    const error = new QuorateError('step-limit', message);
-    onRead(error);
-    throw error;
+function emptiedText(value: object, step: string): string {
+  const { what, remedy } = findLoss(value)!;
+  return `the result of step "${step}" contains ${what}, which could not be stored: return ${remedy}`;
+}
+
+/** The field that marks an emptied value in plain JSON. It holds the message of the error. */
+const emptiedField = 'quorate/unstorable';
+
+/** For a cluster that stores no exact form yet: the JSON, with a mark in each value that it empties. */
+export function markedText(result: unknown, step: string): string {
+  const mark = (_: string, value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+    const isBytes = ArrayBuffer.isView(value) && typeOf(value) !== 'DataView';
+    const isEmptied = isError(value) || isMap(value) || isSet(value) || isOpaque(value);
+    return isEmptied && !isBytes ? { ...value, [emptiedField]: emptiedText(value, step) } : value;
   };
-  // Resolving a promise looks for `then`.
-  const get = (_: object, name: string | symbol) => (name === 'then' ? undefined : fail());
-  return new Proxy({}, { get, has: fail, ownKeys: fail, getOwnPropertyDescriptor: fail });
+  return JSON.stringify(result, mark);
 }
 
 function bytesOf(value: object, type: string): Uint8Array | undefined {
@@ -107,15 +130,37 @@ function bytesOf(value: object, type: string): Uint8Array | undefined {
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
 
+/** Whether the call has returned. For a child whose result is gone, the store may have recorded a failure instead. */
+export function hasResult({ failure, child }: Step): boolean {
+  if (failure === undefined) return true;
+  if (child === undefined || wasThrown(failure)) return false;
+  return hasCode(reviveFailure(failure), 'answer-not-kept');
+}
+
 /**
- * What a step, wait or child returns to the handler.
+ * What a step, wait or child returns to the handler, if it {@link hasResult}.
  * @param onRead called with the error that a read of an unstorable value is about to throw
  */
-export function recordedResult({ result, exact }: Step, onRead: (error: Error) => void): unknown {
-  if (exact === undefined) return result === undefined ? undefined : JSON.parse(result);
-  return JSON.parse(exact, (_, value: unknown) => {
-    if (!Array.isArray(value)) return value;
-    return value[0] === 'Unstorable' ? unreadable(value[1], onRead) : revive(value);
+export function recordedResult(step: Step, onRead?: (error: Error) => void): unknown {
+  const { result, exact, failure, child, kind } = step;
+  const code = child === undefined ? 'step-limit' : 'answer-not-kept';
+  if (failure !== undefined) return unreadable(code, failureMessage(failure), onRead);
+  if (exact !== undefined)
+    return JSON.parse(exact, (_, value: unknown) => {
+      if (!Array.isArray(value)) return value;
+      if (value[0] !== 'Unstorable') return revive(value);
+      const [, message, error, fields] = value;
+      if (error === undefined) return unreadable(code, message, onRead);
+      return Object.defineProperties(
+        Object(reviveFailure(error)),
+        Object.getOwnPropertyDescriptors(fields),
+      );
+    });
+  if (result === undefined) return undefined;
+  if (kind !== 'step' || !result.includes(emptiedField)) return JSON.parse(result);
+  return JSON.parse(result, (_, value: unknown) => {
+    const message: unknown = Object(value)[emptiedField];
+    return typeof message === 'string' ? unreadable(code, message, onRead) : value;
   });
 }
 

@@ -2,8 +2,6 @@
 import { warnOnce } from '../../base/warnings.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
-const useWorkflow = 'use store.workflow(), which retries each step and records its failure';
-
 const warnings = {
   lateStepWrites:
     "uses a step's writes after the step has ended, so they are lost: await that work inside the step",
@@ -12,7 +10,6 @@ const warnings = {
   lateCall: 'made a call after it had returned, so that call never runs: await every call',
   strayPostpone:
     "calls run.postpone() where its step is unclear, as behind a limiter, so the wrong steps may run again: use the step's own postpone()",
-  caughtOnQueue: `went on after a step threw. That step is not recorded, and runs again on resume: ${useWorkflow}`,
 } as const;
 
 export function warnAbout(

@@ -29,8 +29,11 @@ export interface PromiseRules {
   isOutrun(call: Call): boolean;
   /** The `occurrence` numbers of the earlier waits that this one replaces. They never return. */
   supersede(call: Call): number[];
-  /** A call that has not ended, that nothing has made unneeded, and that is or leads to work. */
-  unfinishedWork(): Call | undefined;
+  /**
+   * A call that has not ended, that nothing has made unneeded, and that is or leads to work.
+   * @param returned how many of the run's calls have returned
+   */
+  unfinishedWork(returned: number): Call | undefined;
   /** Whether the handler may be waiting for its open calls alone, and not for other work that races one. */
   readonly awaitsCall: boolean;
   /** The losers of races that are still running. */

@@ -6,6 +6,7 @@ import { isPermanent, PermanentError } from '../items/item-run.ts';
 import { reviveFailure } from '../items/recorded-failure.ts';
 import type { Json } from '../values/formats.ts';
 import type { Branch } from './branch.ts';
+import { recordedResult } from './exact-result.ts';
 
 /** A step or child that a losing branch had started. */
 export interface RaceLoser {
@@ -43,15 +44,19 @@ export function losersOf(steps: readonly Step[], idOf: (step: Step) => string): 
     .filter(({ kind }) => kind === 'step')
     .sort((a, b) => (a.order ?? Infinity) - (b.order ?? Infinity) || (keyOf(a) < keyOf(b) ? -1 : 1))
     .map((step) => {
-      const { name, child, result } = step;
-      return {
+      const { name, child, result, exact } = step;
+      const loser = {
         name,
         path: labelOf(step),
         id: child ? nameOfWire(child.id) : idOf(step),
         ...(child && { queue: nameOfWire(child.queue) }),
         state: stateOf(step),
-        ...(result && { result: JSON.parse(result) as Json }),
       };
+      if (!result && exact === undefined) return loser;
+      // Logging an error with its losers must not use a result that may be unreadable.
+      const enumerable = !/unstorable"/i.test(exact ?? result!);
+      const value = recordedResult({ ...step, failure: undefined });
+      return Object.defineProperty(loser, 'result', { value, enumerable, writable: true });
     });
 }
 

@@ -62,7 +62,7 @@ export function suspend(
   { context: { core, queue }, claim, logFields }: StepHost,
   writer: OutputWriter,
   suspension: Suspension,
-  fail: (error: unknown) => Promise<void>,
+  fail: (error: unknown) => Promise<unknown>,
 ): Promise<unknown> {
   const send = (claim: ClaimRef) =>
     core.client.persist({ action: 'suspend a queue item', fields: logFields }, () =>

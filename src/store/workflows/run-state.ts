@@ -7,6 +7,7 @@ import { after } from '../../ports/sleep.ts';
 import { releasedLimits } from '../../primitives/workflow/journal.ts';
 import { isPermanent } from '../items/item-run.ts';
 import type { Branch, Call } from './branch.ts';
+import type { CaughtSteps } from './caught-steps.ts';
 import { warnAbout } from './misuse.ts';
 import { afterNestedGrace } from './nested-steps.ts';
 import type { OpenCalls } from './open-calls.ts';
@@ -31,6 +32,7 @@ export interface Parts {
   readonly records: StepRecords;
   readonly calls: StepCalls;
   readonly rules: PromiseRules;
+  readonly caughtSteps: CaughtSteps;
 }
 
 interface Driver {
@@ -140,9 +142,9 @@ export class RunState {
   }
 
   /** Called when the run's signal has fired. */
-  abort(isStop: boolean): void {
+  abort(): void {
     const { callbacks, records } = this.#parts;
-    callbacks.interrupt(isStop);
+    callbacks.interrupt();
     this.forget();
     this.over.fire(undefined);
     if (records.header.lingerMs) this.interrupt();
@@ -273,6 +275,8 @@ export class RunState {
     const host = this.#host;
     if (this.#releaseMs !== undefined) return this.putBack();
     if (this.#driver.patches.wouldSleepThrough && this.#driver.patches.putBack()) return;
+    const recording = this.#parts.caughtSteps.record();
+    if (recording !== undefined) return void this.#suspendAfter(recording);
     const until = { seen: records.frontier, wakeMs: open.nextDueMs, backsOff: open.backingOff > 0 };
     const isInMap = [...this.maps].some(({ state }) => state === 'branching');
     // Release 0.4 always replayed a run, which handlers within its limits may rely on.
@@ -284,6 +288,15 @@ export class RunState {
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
     host.suspend({ pending: [], until });
     this.#finish();
+  }
+
+  async #suspendAfter(recording: Promise<boolean>): Promise<void> {
+    try {
+      if (!(await recording)) this.interrupt();
+    } catch (error) {
+      this.halt(error, []);
+    }
+    if (!this.isSuspended) this.check();
   }
 
   /** Returns the item to its queue, for another attempt to go on with. */

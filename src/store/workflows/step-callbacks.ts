@@ -11,8 +11,7 @@ import type { StepRun } from '../items/item-run.ts';
 import { postponeMsOf } from '../items/pause-times.ts';
 import type { OutputWriter } from '../output/output-writer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
-import { noteStopSeen } from '../runtime/interruptions.ts';
-import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import { type HandlerSignal, withSignal } from '../runtime/handler-signal.ts';
 import type { WriteBuffer } from '../writes/write-buffer.ts';
 import type { Branch, Call } from './branch.ts';
 import type { CallContext } from './call-context.ts';
@@ -30,6 +29,7 @@ export interface Attempt {
   readonly number: number;
   readonly buffer: WriteBuffer;
   readonly writer: OutputWriter;
+  readonly signal: HandlerSignal;
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
   /** Set by `postpone()`. */
@@ -38,6 +38,8 @@ export interface Attempt {
   isDoubtful?: boolean;
   /** Why the run stopped waiting for the callback, if it did. */
   cutOff?: 'timeout' | 'dismissed';
+  /** An interruption has voided what the callback returned. */
+  isVoid?: boolean;
   /** Its signal fired while it ran, so it may have had its effect even if it rejects. */
   wasAborted?: boolean;
 }
@@ -46,7 +48,6 @@ interface Running {
   readonly attempt: Attempt;
   /** Counts the starts of a run's callbacks. */
   readonly number: number;
-  readonly signal: LazySignal;
   stop(why: 'timeout' | 'dismissed', reason: unknown): void;
 }
 
@@ -74,7 +75,7 @@ export class StepCallbacks {
   readonly #postponing = new Map<Running, number>();
   readonly #running = new Map<Call, Running>();
   /** Includes the signals of ended steps, which may have opened something that outlives them. */
-  readonly #signals: LazySignal[] = [];
+  readonly #signals: HandlerSignal[] = [];
 
   constructor(link: HostLink, records: StepRecords, events: CallbackEvents) {
     this.#records = records;
@@ -112,14 +113,9 @@ export class StepCallbacks {
   }
 
   /** Called when the run's signal has fired. */
-  interrupt(isStop: boolean): void {
-    const { work, abortReason } = this.#link.host;
-    const reason = () => abortReason;
-    for (const [{ branch }, { attempt: step, signal }] of isStop ? this.#running : []) {
-      const stopping = { work, call: { branch, step } };
-      handlerContext.extend({ stopping }, () => signal.abort(reason, () => noteStopSeen(stopping)));
-    }
-    for (const signal of this.#signals) signal.abort(reason);
+  interrupt(): void {
+    const { reason, interruption } = this.#link.host.signal;
+    for (const signal of this.#signals) signal.abort(() => reason, interruption);
   }
 
   /** Fires the signal of a step whose branch has lost. Its outcome is still awaited. */
@@ -129,7 +125,7 @@ export class StepCallbacks {
     if (running === undefined) return;
     running.attempt.wasAborted = true;
     running.attempt.writer.giveUp();
-    running.signal.abort(() => new QuorateError('aborted', text));
+    running.attempt.signal.abort(() => new QuorateError('aborted', text));
   }
 
   /** Aborts running steps, by default all, and ignores their outcome. */
@@ -195,8 +191,7 @@ export class StepCallbacks {
   run(attempt: Attempt, work: StepWork): Promise<unknown> {
     const { host } = this.#link;
     const { clock, client } = host.context.core;
-    const { call, policy, buffer, writer } = attempt;
-    const signal = new LazySignal();
+    const { call, policy, buffer, writer, signal } = attempt;
     this.#signals.push(signal);
     return new Promise((resolve, reject) => {
       let cancelTimeout: Cancel | undefined;
@@ -205,7 +200,11 @@ export class StepCallbacks {
         cancelTimeout?.();
         endIo?.();
         writer.close(attempt.cutOff === undefined);
-        if (attempt.cutOff === undefined)
+        attempt.isVoid ??= settler === resolve && host.aborted && signal.voidedBy() !== undefined;
+        signal.end();
+        // The writes of any other attempt are dropped anyway.
+        const isKept = settler === resolve && !attempt.isVoid && attempt.postponeMs === undefined;
+        if (isKept && attempt.cutOff === undefined)
           buffer.onWrite = shortLived(() =>
             this.#events.onMistake(
               mistakeError(
@@ -228,7 +227,6 @@ export class StepCallbacks {
       const running: Running = {
         attempt,
         number: ++this.#started,
-        signal,
         stop: (why, reason) => {
           attempt.cutOff = why;
           settle(reject, reason);
@@ -256,12 +254,13 @@ export class StepCallbacks {
         const given = {
           id: this.idOf(call.ref),
           postpone,
+          finish: signal.finish,
           attempt: attempt.number,
           writes: buffer.root(),
           output: { write: (value: unknown) => writer.write(value) },
         };
-        const context = { work: host.work, call: { branch: call.branch, step: attempt } };
-        buffer.owner = context;
+        const signals = signal.nest(host.signal);
+        const context = { work: host.work, call: { branch: call.branch, step: attempt }, signals };
         const outcome = handlerContext.extend(context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(
           (value) => settle(resolve, value),

@@ -21,13 +21,14 @@ import { isPermanent } from '../items/item-run.ts';
 import { hasPushes } from '../items/push-backups.ts';
 import { recordFailure } from '../items/recorded-failure.ts';
 import { OutputWriter } from '../output/output-writer.ts';
-import { wasCutShort } from '../runtime/interruptions.ts';
+import { HandlerSignal, logVoid } from '../runtime/handler-signal.ts';
 import { traceStep } from '../runtime/tracing.ts';
 import { jsonText } from '../values/formats.ts';
+import { whileStoring } from '../values/unreadable.ts';
 import { DerivedIds, type Origin } from '../writes/derived-ids.ts';
 import { type PreparedPush, WriteBuffer } from '../writes/write-buffer.ts';
 import type { Call } from './branch.ts';
-import { exactText, plainText } from './exact-result.ts';
+import { exactText, markedText, plainText } from './exact-result.ts';
 import type { MapLists } from './map-lists.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
 import type { StepCommands } from './step-commands.ts';
@@ -207,7 +208,8 @@ export class StepCalls {
     host.output?.writerOf(call)?.giveUp();
     const buffer = new WriteBuffer(host.context.core);
     buffer.origin = shortLived(() => this.#originOf(call));
-    return { call, number, policy, buffer, writer: new OutputWriter(host, call) };
+    const signal = new HandlerSignal(host.context.core.clock);
+    return { call, number, policy, buffer, signal, writer: new OutputWriter(host, call) };
   }
 
   async #fail(
@@ -262,13 +264,14 @@ export class StepCalls {
     let value: unknown;
     try {
       value = await this.#callbacks.run(attempt, work);
-      if (host.aborted && attempt.postponeMs === undefined && wasCutShort(attempt, host.work))
-        throw host.abortReason;
+      if (attempt.isVoid && attempt.postponeMs === undefined) throw host.abortReason;
       if (attempt.postponeMs === undefined && writer.needsFlush) await writer.flush();
     } catch (err) {
       if (attempt.cutOff === 'dismissed') return void this.dismissed.add(call);
       if (host.aborted) {
-        core.logger.info({ err, queue: name, id, step: call.ref.name }, 'a step was interrupted');
+        const fields = { err, queue: name, id, step: call.ref.name };
+        if (attempt.signal.interruption) logVoid(core.logger, fields, 'a step', attempt.signal);
+        else core.logger.info(fields, 'a step was interrupted');
         this.#noteInterrupted(call);
         const late = { durationMs: elapsedMs(), failure: recordFailure(err) };
         return void this.#noteLate(call, late, true);
@@ -286,7 +289,8 @@ export class StepCalls {
         );
       return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful || host.aborted);
     }
-    const { result, exact } = value === undefined ? noResult : this.#resultTexts(attempt, value);
+    const { result, exact } =
+      value === undefined ? noResult : whileStoring(() => this.#resultTexts(attempt, value));
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     const durationMs = elapsedMs();
     const isPlain =
@@ -347,8 +351,9 @@ export class StepCalls {
       );
     }
     const subject = "keeping the maps, sets, bytes and NaN in a step's result";
-    if (exact === undefined || !cluster.mayUse('exact-results', subject))
-      return { result: json, exact: undefined };
+    if (exact === undefined) return { result: json, exact };
+    if (!cluster.mayUse('exact-results', subject))
+      return { result: markedText(value, call.ref.name), exact: undefined };
     return { result: json.length + exact.length <= roomLength ? json : undefined, exact };
   }
 

@@ -4,6 +4,7 @@ import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/workflow/steps.ts';
 import type { HeldItem } from '../items/held-item.ts';
 import type { OutputHost } from '../output/output-writer.ts';
+import type { HandlerSignal } from '../runtime/handler-signal.ts';
 import type { Work } from '../runtime/work.ts';
 
 /** What a suspended run waits for. */
@@ -13,6 +14,7 @@ export interface StepHost extends HeldItem, OutputHost {
   /** The queue's policy, with the item's own options. */
   readonly policy: RetryPolicy;
   readonly work: Work;
+  readonly signal: HandlerSignal;
   readonly attempt: number;
   /** The number of the last lock scope opened before the handler started. Later ones are the handler's. */
   readonly scopesBefore: number;

@@ -46,6 +46,11 @@ export class StepRecords {
     this.#onRead = onRead;
   }
 
+  /** Whether the journal began before level 0.10. */
+  get isFromOldRun(): boolean {
+    return this.#link.host.details.hasSteps === true && !this.header.isMarked;
+  }
+
   get(ref: StepRef | string): Step | undefined {
     if (this.#steps.size === 0) return undefined;
     return this.#steps.get(typeof ref === 'string' ? ref : keyOf(ref));

@@ -15,13 +15,15 @@ import { ownCauseOf } from '../backends/calls/failures.ts';
 import { reviveFailure } from '../items/recorded-failure.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { enclosingLocks } from '../runtime/lock-scopes.ts';
-import { Branch, type Call, type Outcome } from './branch.ts';
+import { Branch, type Call, isWorking, type Outcome, recordedAs, releaseLocks } from './branch.ts';
 import { type CallContext, currentCall } from './call-context.ts';
 import { drive } from './call-driver.ts';
 import type { Rest } from './call-moves.ts';
-import { recordedResult } from './exact-result.ts';
+import { CaughtSteps } from './caught-steps.ts';
+import { hasResult, recordedResult } from './exact-result.ts';
 import { failsRun, isFatal } from './fatal-errors.ts';
 import { History } from './history.ts';
+import { noteReturn } from './left-calls.ts';
 import { MapLists } from './map-lists.ts';
 import { CallChecks } from './mistakes.ts';
 import { warnAbout } from './misuse.ts';
@@ -37,18 +39,6 @@ import { StepCalls } from './step-calls.ts';
 import { StepCommands } from './step-commands.ts';
 import type { HostLink, StepHost } from './step-host.ts';
 import { StepRecords } from './step-records.ts';
-
-/** The journal records a child as a step, and a sleep until a date as a sleep. */
-const recordedAs = {
-  step: 'step',
-  child: 'step',
-  sleep: 'sleep',
-  date: 'sleep',
-  wait: 'wait',
-  race: 'race',
-  map: 'race',
-  patch: 'patch',
-} as const;
 
 export interface Plan {
   readonly start: Call['start'];
@@ -74,6 +64,7 @@ export class StepRunner {
   /** The branches of maps that have not returned, and whether they have thrown. */
   readonly unfinishedBranches = new Map<Branch, boolean>();
   readonly mapLists: MapLists;
+  readonly caughtSteps: CaughtSteps;
   /** The `order` of each failure that halted the run. */
   readonly fatalOrders: number[] = [];
   readonly #checks: CallChecks;
@@ -102,6 +93,7 @@ export class StepRunner {
         this.state.isRunning ? this.reject(error, []) : warnAbout(host.context, 'lateStepWrites'),
     });
     this.mapLists = new MapLists(link, this.commands);
+    this.caughtSteps = new CaughtSteps(link, this.commands, this.records);
     this.calls = new StepCalls(this);
     this.history = new History(link, this.records);
     this.rules = new TrackedRules(link, this.open, this.records, (call) => this.#restart(call));
@@ -172,6 +164,11 @@ export class StepRunner {
     if (this.state.isActive && !this.link.host.aborted) this.state.check();
   }
 
+  /** A call that the handler must not leave open when it returns. */
+  unfinishedWork(): Call | undefined {
+    return this.rules.unfinishedWork(this.#returned);
+  }
+
   /** The call of the step that threw this error or its cause, if any. */
   throwerOf(error: unknown): Call | undefined {
     let inner = error;
@@ -200,8 +197,6 @@ export class StepRunner {
     }
     if (branch.lostAt === undefined && this.#checks.failsRun(ref, step, locks))
       return new Promise(() => {});
-    if (this.#thrown.size > 0 && context.workflow === undefined && state.isRunning)
-      warnAbout(context, 'caughtOnQueue');
     state.continued();
     if (state.isRunning && kind !== 'patch') this.callbacks.wentOn(branch);
     const role = kind === 'step' ? kind : kind === 'sleep' || kind === 'wait' ? 'timer' : 'other';
@@ -265,8 +260,9 @@ export class StepRunner {
       if (call.state !== 'working') return;
       if (call.branch.lostAt !== undefined && call.ref.kind === 'step') return this.#drop(call);
       if (call.ref.kind === 'step') this.#thrown.set(error, call);
-      const isHalted = this.link.host.context.workflow !== undefined && this.#haltFor(call, error);
-      if (isHalted) this.#end(call);
+      const isPlain = this.link.host.context.workflow === undefined;
+      if (isPlain && call.ref.kind === 'step') this.caughtSteps.add(call, error);
+      if (!isPlain && this.#haltFor(call, error)) this.#end(call);
       else this.settle(call, { error }, false);
     });
   }
@@ -301,6 +297,7 @@ export class StepRunner {
   settle(call: Call, outcome: Outcome, isRecorded = true): void {
     assert(call.returnedAt === undefined, 'a call returns only once');
     call.returnedAt = ++this.#returned;
+    noteReturn(call, has(outcome, 'error'));
     if (has(outcome, 'value')) call.resolve(outcome.value);
     else call.reject(outcome.error);
     if (has(outcome, 'error')) this.link.host.output?.threw(call);
@@ -407,9 +404,8 @@ export class StepRunner {
     this.mayHaveCrashed &&= order <= this.#loadedOrder;
     this.link.host.keepClaim();
     if (call.outcome !== undefined) return this.settle(call, call.outcome());
-    if (failure === undefined)
-      return this.settle(call, { value: recordedResult(step, failsRun(this)) });
-    const error = reviveFailure(failure);
+    if (hasResult(step)) return this.settle(call, { value: recordedResult(step, failsRun(this)) });
+    const error = reviveFailure(failure!);
     this.#thrown.set(error, call);
     if (!isFatal(error, step) || !this.#haltFor(call, error)) return this.settle(call, { error });
     this.fatalOrders.push(order);
@@ -490,11 +486,4 @@ export class StepRunner {
     const isNeeded = () => this.state.staysAwake && this.open.listening > 0;
     this.records.listen(isNeeded, this.state.over);
   }
-}
-
-const isWorking = ({ state }: Call): boolean => state === 'working';
-
-/** A loser's call never returns, so it cannot release the locks that it took in the race. */
-function releaseLocks({ locks, branch }: Call): void {
-  for (const lock of locks) if (lock.number > branch.closedAfterLock!) lock.abandon(() => {});
 }

@@ -12,9 +12,7 @@ import type { TopicMessage } from '../../primitives/topic.ts';
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { Key } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import type { HandlerContext } from '../runtime/handler-context.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
-import { beginPush, type DirectPush, noteOwnPush } from '../runtime/interruptions.ts';
 import { writeBytes } from '../runtime/pending-bytes.ts';
 import { encodeValue, text } from '../values/formats.ts';
 import { DerivedIds, type Origin } from './derived-ids.ts';
@@ -103,10 +101,6 @@ export class WriteBuffer {
   onWrite: (() => void) | undefined;
   /** The work that is pushing, if it can run again after a recovery. */
   origin: (() => Origin | undefined) | undefined;
-  /** The handler that these are the `writes` of. */
-  owner: HandlerContext | undefined;
-  /** Without an owner, the first push that may be a stopped job's follow-up. */
-  directPush: DirectPush | undefined;
   #ids: DerivedIds | undefined;
   readonly #core: Core;
   readonly #spareOperations: number;
@@ -163,8 +157,6 @@ export class WriteBuffer {
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
-        if (this.owner !== undefined) noteOwnPush(this.owner, prepared.push);
-        else this.directPush ??= beginPush(prepared.push);
         return prepared.id;
       },
       publish: (topic, value) => {

@@ -24,7 +24,10 @@ describe.each(modes)('a store in %s mode', (mode) => {
         expect(args.at(-1)).toEqual({ signal: expect.anything(), timeoutMs: expect.any(Number) });
       for (const { value } of mock.settledResults)
         expect(
-          JSON.stringify([value], (_, each) => (typeof each === 'bigint' ? 0 : each)).length,
+          JSON.stringify([value], (_, each) => {
+            if (ArrayBuffer.isView(each)) return 'x'.repeat(each.byteLength);
+            return typeof each === 'bigint' ? 0 : each;
+          }).length,
         ).toBeLessThan(large.length);
     }
   });

@@ -65,13 +65,13 @@ it('fails only the call that a member finds too large', async () => {
   ]);
 });
 
-it('once() reports maybeApplied if its writes committed but its result could not be stored', async () => {
+it('once() commits its writes although its result cannot be stored', async () => {
   const t = rig();
-  const done = t.store.once('job', ({ writes }) => {
+  const result = await t.store.once('job', ({ writes }) => {
     writes.put('k', 'written');
     return () => {};
   });
-  expect(await rejects(done, 'answer-not-kept')).toMatchObject({ maybeApplied: true });
+  await rejects(() => String(result), 'answer-not-kept');
   expect(await t.store.get('k')).toBe('written');
 });
 

@@ -87,7 +87,7 @@ it('such a result completes its work once, and reading it throws', async () => {
   const queue = store.queue('q');
   void queue.work(work);
   await rejects(queue.result(await queue.push(1)), 'answer-not-kept');
-  for (const _ of [1, 2]) await rejects(store.once('o', work), 'answer-not-kept');
+  for (const _ of [1, 2]) await rejects(store.once('o', work).then(Object.keys), 'answer-not-kept');
   await store.advance(3_600_000);
   expect(work).toHaveBeenCalledTimes(2);
   expect(await queue.counts()).toMatchObject({ completed: 1, failed: 0 });

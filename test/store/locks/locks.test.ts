@@ -89,9 +89,9 @@ describe.each(modes)('in %s mode', (mode) => {
   it('close() returns as soon as running lock handlers end, starts no others and revokes the session', async () => {
     const t = rig(mode);
     const slowly = (ms: number) =>
-      t.store.lock(`${ms}`, ({ signal }) =>
-        whenAborted(signal).catch(({ code }) => t.sleep(ms).then(() => code)),
-      );
+      t.store
+        .lock(`${ms}`, ({ signal }) => whenAborted(signal).catch(() => t.sleep(ms)))
+        .catch(({ code }) => code);
     const held = Promise.all([slowly(50), slowly(100)]);
     void t.other.lead('l', forever);
     await t.pass(0);

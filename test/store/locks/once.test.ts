@@ -73,7 +73,7 @@ it('once() fails when its writes are rejected, its result is not JSON or its loc
   }
   for (const value of [1n, forever, Symbol()])
     await rejects(
-      t.store.once(typeof value, () => value),
+      t.store.once(typeof value, () => value).then(String),
       'answer-not-kept',
       typeof value,
     );
@@ -105,6 +105,8 @@ it('records once() as done when its result is too large', async () => {
   const store = memoryStore();
   const work = vi.fn(() => 'x'.repeat(7 * 2 ** 20));
   for (const _ of [1, 2])
-    await expect(store.once('o', work)).rejects.toMatchObject({ code: 'answer-not-kept' });
+    await expect(store.once('o', work).then(String)).rejects.toMatchObject({
+      code: 'answer-not-kept',
+    });
   expect(work).toHaveBeenCalledOnce();
 });

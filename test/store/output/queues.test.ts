@@ -1,7 +1,7 @@
 /** The output of a queue's handler: what readers get, and when it is voided. */
 import { expect, expectTypeOf, it } from 'vitest';
-import { featuresOf, latestRelease } from '../../../src/base/features.ts';
 import { bytes, json, memoryStore, type Output, text } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { outputRig, Page } from '../support/output-rig.ts';
 import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 
@@ -335,7 +335,7 @@ it('logs a write that comes after its handler has returned', async () => {
 
 it.each(['plain etcd', 'the previous level'])('fails clearly on %s', async (where) => {
   const t = rig(where === 'plain etcd' ? 'optimistic' : 'native', { attempts: 1 });
-  t.cluster.memory.features = new Set(featuresOf((release) => release !== latestRelease));
+  t.cluster.memory.features = featuresBefore('release-0.9');
   const id = await t.queue.push(0);
   void t.queue.work((_, { output }) => output.write('a'));
   await t.pass(2_000);

@@ -114,8 +114,12 @@ it('waiting for an id whose item is gone fails at once, also in a workflow', asy
   const t = await crowded();
   await rejects(t.within(0, t.remote.result('order')), 'answer-not-kept', 'no longer retained');
   const flow = t.store.workflow('w');
-  void flow.work((_, run) => run.invoke('child', t.queue, 'order', { id: 'order' }));
-  await rejects(t.within(10, flow.result(await flow.push(1))), 'item-failed', 'no longer retained');
+  void flow.work((_, run) => run.invoke('child', t.queue, 'order', { id: 'order' }).then(String));
+  await rejects(
+    t.within(10, flow.result(await flow.push(1, { attempts: 1 }))),
+    'item-failed',
+    'no longer retained',
+  );
   expect(t.seen).toHaveLength(1);
 });
 

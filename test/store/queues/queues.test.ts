@@ -104,7 +104,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect([t.seen, t.logged()]).toEqual([[31_001, 33_501], []]);
   });
 
-  it('a worker whose signal is aborted waits for its running handlers, and counts only a PermanentError from them as a failure', async () => {
+  it('a worker whose signal is aborted waits for its running handlers, and counts none of their outcomes', async () => {
     const t = rig(mode);
     const stop = new AbortController();
     await t.queue.pushMany(items(4));
@@ -120,10 +120,10 @@ describe.each(modes)('in %s mode', (mode) => {
     await t.pass(1);
     stop.abort();
     expect(await t.within(99, working.then(t.now))).toBe(100);
-    expect(t.logged()).toMatchObject([{ queue: 'q', attempt: 1, err: { name: 'PermanentError' } }]);
+    expect(t.logged()).toEqual([]);
     void t.remote.work((value, { attempt }) => t.seen.push([value, attempt]));
     await t.pass(0);
-    expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [1, 1], [2, 1], [3, 1]]);
+    expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [0, 1], [1, 1], [2, 1], [3, 1]]);
   });
 
   it("a worker discards a handler's writes when the store's session is lost, and continues on a new session", async () => {

@@ -123,7 +123,11 @@ describe('a workflow', () => {
     t.stop.abort();
     await t.pass(0);
     expect(t.lines).toMatchObject([
-      { level: 'info', text: 'a step was interrupted', fields: { ...item, step: 's', err } },
+      {
+        level: 'info',
+        text: 'a step was interrupted by a shutdown and will run again',
+        fields: { ...item, step: 's', err },
+      },
       {
         level: 'info',
         text: 'a queue item was interrupted by a shutdown and will run again',

@@ -3,6 +3,7 @@ import { onTestFinished, vi } from 'vitest';
 import { ClusterMode } from '../../../src/store/runtime/cluster-mode.ts';
 import { History } from '../../../src/store/workflows/history.ts';
 import { CallChecks } from '../../../src/store/workflows/mistakes.ts';
+import { StepRecords } from '../../../src/store/workflows/step-records.ts';
 
 /** Allows nested calls, and calls inside a lock, for the rest of the test. Returns a function that ends that. */
 export function allowMisplacedCalls(): () => void {
@@ -27,5 +28,11 @@ export function withoutExactResults(): void {
   ) {
     return name !== 'exact-results' && has.call(this, name);
   });
+  onTestFinished(() => spy.mockRestore());
+}
+
+/** As in a run that began before level 0.10, where a step may call `run.postpone()`. Lasts for the rest of the test. */
+export function allowPostponeInSteps(): void {
+  const spy = vi.spyOn(StepRecords.prototype, 'isFromOldRun', 'get').mockReturnValue(true);
   onTestFinished(() => spy.mockRestore());
 }

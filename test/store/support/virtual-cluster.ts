@@ -40,6 +40,8 @@ export class VirtualCluster {
       sessionTtlMs: 4_000,
       ...options,
     });
+    // As in `memoryStore()`: the clock stands still while a test awaits `close()`.
+    store.core.drainMsDefault = 0;
     this.#backends.set(store, backend);
     return store;
   }

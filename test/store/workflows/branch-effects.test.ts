@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { TrackedRules } from '../../../src/store/workflows/native-promises/tracked-rules.ts';
 import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
+import { allowPostponeInSteps } from '../support/lenient-runs.ts';
 import { fail, forever, numbers, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
@@ -186,6 +187,7 @@ it('every attempt of a step, and every branch of a map, runs in the async contex
 it.each(['step', 'run'])(
   "a step whose task calls the %s's postpone() outside its context runs again",
   async (owner) => {
+    allowPostponeInSteps();
     const tasks: (() => void)[] = [];
     const t = await running(
       (run, t) =>

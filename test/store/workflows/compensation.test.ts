@@ -136,10 +136,10 @@ describe('the item fails without running a catch block', () => {
   });
 
   it('if a child completes with a result that cannot be stored', async () => {
-    const t = await compensating((run, { child }) => run.invoke('ship', child, 1));
+    const t = await compensating((run, { child }) => run.invoke('ship', child, 1).then(String));
     void t.child.work(() => ({ id: 1n }));
     await t.pass(minuteMs);
-    expect([(await t.item()).failedStep, t.seen]).toEqual(['ship', []]);
+    expect([(await t.item()).state, t.seen]).toEqual(['failed', []]);
   });
 });
 

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { json, PermanentError, type WorkflowRun } from '../../../src/store.ts';
+import { allowPostponeInSteps } from '../support/lenient-runs.ts';
 import { fail, forever, numbers, rejects, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
@@ -116,6 +117,7 @@ describe('across deploys', () => {
 });
 
 it("run.postpone() in a running sibling's context does not let its step count as done", async () => {
+  allowPostponeInSteps();
   const tasks: (() => Promise<unknown>)[] = [];
   const next = (): unknown => tasks[0]?.().then(() => tasks.shift() && next());
   const limited = (task: () => Promise<unknown>) =>
@@ -132,6 +134,7 @@ it("run.postpone() in a running sibling's context does not let its step count as
 });
 
 it('a step that goes on after run.postpone() is warned about, and repeats no slower sibling', async () => {
+  allowPostponeInSteps();
   forgetWarnings();
   const t = await running((run, t) =>
     run.map('m', [10, 100], (ms) =>
@@ -148,6 +151,7 @@ it('a step that goes on after run.postpone() is warned about, and repeats no slo
 });
 
 it('a step that ends with run.postpone() repeats no sibling', async () => {
+  allowPostponeInSteps();
   const t = await running((run, t) => {
     const response = t.sleep(10);
     return run.map('m', numbers(3), (at) =>
@@ -162,6 +166,7 @@ it('a step that ends with run.postpone() repeats no sibling', async () => {
 });
 
 it('a loser whose result a stray run.postpone() has dropped is unknown', async () => {
+  allowPostponeInSteps();
   const t = await running((run, t) => {
     if (t.now() === 0) void t.sleep(10).then(() => run.postpone(500));
     return run

@@ -1,6 +1,7 @@
 /** A step's result keeps what JSON would empty, and never fails for it. */
 import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { json, memoryStore } from '../../../src/store.ts';
+import { withoutExactResults } from '../support/lenient-runs.ts';
 
 /** What the last of the steps returns at first and in a replay, and the JSON that 0.8 reads. */
 async function record(value: unknown, steps = 1, store = memoryStore()) {
@@ -43,8 +44,8 @@ it('keeps bigints, which are strings in the plain JSON', async () => {
 
 it('converts all else as JSON does', async () => {
   const at = new Date(0);
-  const { seen } = await record({ dates: new Set([at]), error: new Error(''), absent: undefined });
-  expect(seen).toStrictEqual(Array(2).fill({ dates: new Set([at.toJSON()]), error: {} }));
+  const { seen } = await record({ dates: new Set([at]), absent: undefined });
+  expect(seen).toStrictEqual(Array(2).fill({ dates: new Set([at.toJSON()]) }));
   void memoryStore()
     .workflow('w')
     .work(
@@ -112,13 +113,44 @@ it('a result that is too large may be ignored, and stays unreadable in a large j
   expect(await queue.result(await queue.push(0))).toBe('done');
 });
 
-it('returns plain JSON until the release level is active', async () => {
-  const store = memoryStore();
-  const { cluster } = store.core.executor;
-  const has = cluster.has.bind(cluster);
-  vi.spyOn(cluster, 'has').mockImplementation((name) => name !== 'exact-results' && has(name));
-  expect((await record(new Set([1]), 1, store)).seen).toStrictEqual([{}, {}]);
+class Money {
+  #cents = 500;
+  get cents(): number {
+    return this.#cents;
+  }
+}
+
+it('keeps errors, with their fields', async () => {
+  const error = Object.assign(new TypeError('bounced', { cause: 'full' }), { smtp: { code: 552 } });
+  for (const result of (await record([{ reason: error }])).seen) {
+    const [{ reason }] = Object(result);
+    expect(reason).toBeInstanceOf(TypeError);
+    expect(reason).toMatchObject({ message: 'bounced', cause: 'full', smtp: { code: 552 } });
+  }
 });
+
+it.each([new Headers({ etag: '7' }), new Money(), /a/])(
+  'only the part %o of a result is unreadable',
+  async (part) => {
+    for (const result of (await record({ id: 1, part })).seen) {
+      expect(Object(result).id).toBe(1);
+      expect(() => Object.keys(Object(result).part)).toThrow('could not be stored');
+    }
+  },
+);
+
+it.each([new Set([1]), new Map([[1, 2]]), new Error('bounced'), new Money()])(
+  'below level 0.9, %o is unreadable instead of empty',
+  async (part) => {
+    withoutExactResults();
+    const { seen } = await record({ id: 1, part });
+    expect(seen).toHaveLength(2);
+    for (const result of seen) {
+      expect(Object(result).id).toBe(1);
+      expect(() => Array.from(Object(result).part)).toThrow('could not be stored');
+    }
+  },
+);
 
 it('lets a run ignore a result that has no JSON, and fails it for reading one', async () => {
   const response = { status: 200, request: {} };

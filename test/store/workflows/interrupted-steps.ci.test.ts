@@ -3,6 +3,7 @@ import { setTimeout as realSleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { memoryStore, PermanentError, type WorkflowRun } from '../../../src/store.ts';
+import { allowPostponeInSteps } from '../support/lenient-runs.ts';
 import { fail, forever, numbers, whenAborted } from '../support/rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
@@ -12,6 +13,7 @@ type Rig = ReturnType<typeof workflowRig>;
 it.each(['returns', 'throws'])(
   'a step that calls postpone() and %s runs again without using an attempt',
   async (how) => {
+    allowPostponeInSteps();
     const t = workflowRig({ attempts: 1 });
     await t.flow.push(0, { id: 'a' });
     void t.flow.work((_, run) =>
@@ -29,6 +31,7 @@ it.each(['returns', 'throws'])(
 );
 
 it('postpone() beside a running step postpones the item, not the step', async () => {
+  allowPostponeInSteps();
   const t = await running(async (run, t) => {
     const step = run.step('s', () => t.sleep(10).then(() => t.seen.push('step')));
     if (t.now() === 0) run.postpone(500);
@@ -39,6 +42,7 @@ it('postpone() beside a running step postpones the item, not the step', async ()
 });
 
 it('postpone() in a step that has timed out does not postpone the item', async () => {
+  allowPostponeInSteps();
   const t = await running(async (run, t) => {
     const hung = () => t.sleep(20).then(() => run.postpone(60_000));
     await run.step('s', hung, { timeoutMs: 10, attempts: 1 }).catch(() => t.sleep(50));

@@ -120,7 +120,10 @@ it('a drain does not start a deadline without the step that races it', async () 
 });
 
 it('retrying from a child whose result could not be stored runs it again, with the same keys', async () => {
-  const t = await running((run, { child }) => run.invoke('ship', child, 1, { id: 'c' }));
+  const t = await running(
+    (run, { child }) => run.invoke('ship', child, 1, { id: 'c' }).then(String),
+    { attempts: 1 },
+  );
   void t.child.work(async (_, run) =>
     (await run.step('s', ({ id }) => t.seen.push(id))) === 1 ? 1n : 'fixed',
   );
@@ -133,7 +136,7 @@ it('retrying from a child whose result could not be stored runs it again, with t
 it.each([
   ['its result', 'shipped', { state: 'completed', result: 'shipped' }],
   ['no result', undefined, { state: 'completed' }],
-  ['a result that cannot be stored', 1n, { state: 'failed', failedStep: 'ship' }],
+  ['a result that cannot be stored', 1n, { state: 'completed' }],
 ])(
   'a child that was retried alone leaves %s for a retry of its parent',
   async (_, result, item) => {

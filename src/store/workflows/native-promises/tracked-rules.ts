@@ -12,6 +12,7 @@ import { keyOf, type Step, type StepRef } from '../../../primitives/workflow/ste
 import { isPermanent } from '../../items/item-run.ts';
 import type { Branch, Call } from '../branch.ts';
 import { hasCopy } from '../event-copies.ts';
+import { mayBeLeft } from '../left-calls.ts';
 import type { OpenCalls } from '../open-calls.ts';
 import type { PromiseRules } from '../promise-rules.ts';
 import type { HostLink } from '../step-host.ts';
@@ -115,16 +116,16 @@ export class TrackedRules implements PromiseRules {
     });
   }
 
-  unfinishedWork(): Call | undefined {
+  unfinishedWork(returned: number): Call | undefined {
+    const isUsed = (call: Call): boolean => !isUnused(this.#contenderOf(call));
     return this.#open.all().find((call) => {
       const { kind } = call.ref;
       const { awaitedAt, tracker } = this.#contenderOf(call);
       // The code after an awaited sleep is lost too. A wait may listen in the background while the handler goes on.
       const isAwaited = kind === 'sleep' ? awaitedAt !== undefined : awaitedAt === tracker.returned;
       const isWork = kind === 'step' || kind === 'race' || isAwaited;
-      return (
-        isWork && call.branch.lostAt === undefined && !call.isSuperseded && !this.isOutrun(call)
-      );
+      const isLost = call.branch.lostAt !== undefined || call.isSuperseded || this.isOutrun(call);
+      return isWork && !isLost && !mayBeLeft(call, returned, isUsed);
     });
   }
 
