@@ -9,6 +9,7 @@ import { sliceUs } from '../../ports/scheduler.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
 import { mayBeApplied } from '../backends/calls/failures.ts';
+import { Backlog } from '../runtime/backlog.ts';
 import { CallQueue } from '../runtime/call-queue.ts';
 import type { Core } from '../runtime/core.ts';
 import { WriteBuffer } from '../writes/write-buffer.ts';
@@ -40,6 +41,7 @@ export class Committer {
   readonly #follower: Follower;
   readonly #turns: Turns;
   readonly #queue = new CallQueue();
+  readonly #backlog: Backlog;
   /** The calls that have left the queue, oldest first. */
   #started: MachineCall[] = [];
   #callCount = 0;
@@ -53,6 +55,7 @@ export class Committer {
     this.#core = core;
     this.#follower = follower;
     this.#turns = new Turns(core, follower);
+    this.#backlog = new Backlog(core.clock);
   }
 
   add(call: MachineCall): void {
@@ -67,7 +70,7 @@ export class Committer {
     for (;;) {
       await follower.conditions.until(() => follower.current !== undefined, {});
       await endOfTurn(this.#core.clock);
-      this.#started = this.#started.filter(({ settled }) => !settled);
+      this.#dropLateCalls();
       if (this.#callAt(0) === undefined) break;
       const { current } = follower;
       if (current !== undefined)
@@ -76,6 +79,16 @@ export class Committer {
     this.#turns.leave();
     this.#callsMax = callsMax;
     this.#isRunning = false;
+  }
+
+  #dropLateCalls(): void {
+    const queue = this.#queue;
+    const started = this.#started.filter(({ settled }) => !settled);
+    const bytes = started.reduce((sum, call) => sum + call.bytes, queue.waitingBytes);
+    const drops = this.#backlog.dropper(bytes);
+    this.#started = started.filter((call) => !drops(call));
+    while (queue.first !== undefined && drops(queue.first));
+    if (queue.first === undefined) this.#backlog.emptied();
   }
 
   #callAt(index: number): MachineCall | undefined {
@@ -153,6 +166,7 @@ export class Committer {
     for (const call of calls) call.maybeApplied = true;
     const { isApplied, revision } = await commit.send(encoded, calls[0]!.holding, wanted.signal);
     const attemptMs = this.#core.clock.monotonicMs() - attempt.startedMs;
+    this.#backlog.answered(calls, attempt.startedMs);
     if (isApplied) {
       this.#turns.won(attemptMs, nextTicket);
       return this.#finishCommitted(attempt, revision);

@@ -33,6 +33,7 @@ import {
 import type { Shape } from '../../primitives/shape.ts';
 import { hasCode, isTransient, mayBeApplied } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
+import { Backlog } from './backlog.ts';
 import { BatchWork, ItemEstimates } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
@@ -61,6 +62,8 @@ interface Batch {
   /** Whether a failed attempt may have been applied, or may still be. */
   isUnsure: boolean;
   isAnswered: boolean;
+  /** When the current attempt began. */
+  sentMs: number;
   /** The outcome of the current attempt. Undefined until the next one starts. */
   attempt: Promise<Outcome> | undefined;
 }
@@ -89,6 +92,7 @@ export class Batcher {
   readonly #id: string;
   #sequence = 0;
   readonly #queue = new CallQueue();
+  readonly #backlog: Backlog;
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
@@ -111,6 +115,7 @@ export class Batcher {
     this.#init = init;
     this.#writes = kind === 'commands';
     this.#id = randomId(random);
+    this.#backlog = new Backlog(init.client.clock);
   }
 
   add(call: StoreCall): void {
@@ -159,6 +164,7 @@ export class Batcher {
     }
     this.#callsMax = batchCallsMax;
     this.#items.endBurst();
+    this.#backlog.emptied();
     this.#running = false;
   }
 
@@ -200,6 +206,7 @@ export class Batcher {
 
   #attempt(batch: Batch): void {
     for (const call of batch.calls) call.maybeApplied = this.#writes;
+    batch.sentMs = this.#init.client.clock.monotonicMs();
     batch.attempt = this.#exchange(batch);
     if (batch.isPart) this.#pipelineSoon();
   }
@@ -320,10 +327,12 @@ export class Batcher {
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     const work = new BatchWork(this.#items);
+    const drops = this.#backlog.dropper(this.#queue.waitingBytes);
     let json = '';
     for (let size = 0; calls.length < this.#callsMax && !work.isFull;) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
+      if (drops(call)) continue;
       const part = encodeCall(call, calls.at(-1));
       if (part === undefined) continue;
       size += part.length;
@@ -335,6 +344,7 @@ export class Batcher {
       else if (this.#readParts !== 'cut') work.addRead(call);
       this.#queue.shift();
     }
+    if (this.#queue.first === undefined) this.#backlog.emptied();
     if (calls.length === 0) return undefined;
     const request = this.#writes
       ? this.#encodeCommands(json, blobs)
@@ -350,6 +360,7 @@ export class Batcher {
         hasEstimates: work.hasEstimates,
         isUnsure: false,
         isAnswered: false,
+        sentMs: 0,
         attempt: undefined,
       };
       this.#window.push(batch);
@@ -372,6 +383,8 @@ export class Batcher {
       return this.#reject(batch, new QuorateError('outcome-unknown', text));
     }
     pending.lastFailure = undefined;
+    pending.answeredMs[this.#writes ? 'commands' : 'queries'] = client.clock.monotonicMs();
+    this.#backlog.answered(calls, batch.sentMs);
     if (results.length < calls.length && this.#window.length > 1) this.#takeBack(1);
     this.#window.shift();
     for (const call of calls) call.maybeApplied = false;

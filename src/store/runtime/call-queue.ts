@@ -19,6 +19,11 @@ export class CallQueue {
     return this.#bytes;
   }
 
+  /** The size of the calls that have not settled. */
+  get waitingBytes(): number {
+    return this.#bytes - this.#settledBytes;
+  }
+
   /** The oldest call that has not settled. */
   get first(): StoreCall | undefined {
     while (this.#calls[this.#taken]?.settled) this.shift();

@@ -5,11 +5,13 @@
 import { type Behaviour, isBehaviour } from '../../base/behaviours.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
+import { has } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { after } from '../../ports/sleep.ts';
+import { write } from '../../primitives/keys.ts';
 import type { AnyRule } from '../../primitives/view.ts';
-import { aborted, type Limits, storeClosed, timedOut } from '../backends/calls/deadline.ts';
+import { aborted, type CallLimits, storeClosed, timedOut } from '../backends/calls/deadline.ts';
 import { withOutcome } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import type { PendingBytes } from './pending-bytes.ts';
@@ -65,6 +67,10 @@ export class StoreCall {
   tracker: PendingCalls | undefined;
   timeoutMs = 0;
   deadlineMs = 0;
+  hasOwnTimeout = false;
+  /** How long its result is of use, and until when. See `backlog.ts`. */
+  wantedMs = Number.POSITIVE_INFINITY;
+  wantedUntilMs = Number.POSITIVE_INFINITY;
   unlisten: Cancel | undefined;
   previous: { next: StoreCall | undefined } | undefined;
   next: StoreCall | undefined;
@@ -87,6 +93,14 @@ export class StoreCall {
     const { needs, since } = this.rule;
     const needed = needs?.(this.args);
     return isBehaviour(needed) ? needed : isBehaviour(since) ? since : undefined;
+  }
+
+  /** Whether dropping it would add load. A commit is essential only because its values are counted already. */
+  get finishesWork(): boolean {
+    const { rule, args } = this;
+    if (rule.name === write.name)
+      return has(args as object, 'completion') && Object(args).completion === true;
+    return rule.isEssential?.(args) === true;
   }
 
   resolve(reply: Reply<unknown>): void {
@@ -124,6 +138,8 @@ export class PendingCalls {
   /** Why the latest attempt failed, for the message of a timeout. */
   lastFailure: unknown;
   count = 0;
+  /** When the latest batch of each kind was answered. */
+  readonly answeredMs = { queries: Number.NEGATIVE_INFINITY, commands: Number.NEGATIVE_INFINITY };
   readonly #client: RetryingClient;
   readonly #bytes: PendingBytes;
   readonly #head: { next: StoreCall | undefined } = { next: undefined };
@@ -140,7 +156,8 @@ export class PendingCalls {
   }
 
   /** Enforces the call's limits. Returns false if they are exceeded already. */
-  track(call: StoreCall, { signal, timeoutMs = this.#client.timeoutMs }: Limits): boolean {
+  track(call: StoreCall, limits: CallLimits): boolean {
+    const { signal, timeoutMs = this.#client.timeoutMs } = limits;
     const { clock, closed } = this.#client;
     if (!(timeoutMs > 0) || signal?.aborted || closed.aborted) {
       checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
@@ -161,7 +178,11 @@ export class PendingCalls {
     call.tracker = this;
     this.count++;
     call.timeoutMs = timeoutMs;
-    call.deadlineMs = clock.monotonicMs() + timeoutMs;
+    call.hasOwnTimeout = limits.timeoutMs !== undefined;
+    call.wantedMs = limits.wantedMs ?? timeoutMs;
+    const nowMs = clock.monotonicMs();
+    call.deadlineMs = nowMs + timeoutMs;
+    call.wantedUntilMs = nowMs + call.wantedMs;
     call.previous = this.#head;
     call.next = this.#head.next;
     if (call.next !== undefined) call.next.previous = call;
@@ -188,6 +209,10 @@ export class PendingCalls {
     const expired: StoreCall[] = [];
     let earliestMs = Number.POSITIVE_INFINITY;
     for (let call = this.#head.next; call !== undefined; call = call.next) {
+      // Its retry would go to the back of the queue, so it keeps its place for as long as the queue moves.
+      if (call.deadlineMs <= nowMs && !call.hasOwnTimeout && call.finishesWork)
+        call.deadlineMs =
+          this.answeredMs[call.rule.query ? 'queries' : 'commands'] + call.timeoutMs;
       if (call.deadlineMs <= nowMs) expired.push(call);
       else earliestMs = Math.min(earliestMs, call.deadlineMs);
     }

@@ -6,7 +6,7 @@
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
-import type { Limits } from '../backends/calls/deadline.ts';
+import type { CallLimits } from '../backends/calls/deadline.ts';
 import { isTransient } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { Batcher } from './batcher.ts';
@@ -68,7 +68,7 @@ export class Executor {
   run<Args, Result, Value>(
     rule: Rule<Args, Result, Value>,
     args: NoInfer<Args>,
-    limits: Limits = {},
+    limits: CallLimits = {},
     blobs: readonly Uint8Array[] = noBlobs,
   ): Promise<Reply<Value>> {
     let receiver!: Receiver<Value>;
@@ -84,7 +84,7 @@ export class Executor {
     field: Field,
     rule: Rule<Args, Result, Value>,
     args: NoInfer<Args>,
-    limits: Limits,
+    limits: CallLimits,
     blobs: readonly Uint8Array[] = noBlobs,
   ): Promise<Reply<Value>[Field]> {
     const receiver = new FieldReceiver<Value, Field>(field);
@@ -96,7 +96,7 @@ export class Executor {
   send<Args, Result, Value>(
     rule: Rule<Args, Result, Value>,
     args: NoInfer<Args>,
-    limits: Limits,
+    limits: CallLimits,
     blobs: readonly Uint8Array[],
     receiver: Receiver<Value>,
   ): void {
@@ -105,7 +105,7 @@ export class Executor {
   }
 
   /** Enforces the limits of a call that its owner carries out. Returns false if it was rejected. */
-  track(call: StoreCall, limits: Limits): boolean {
+  track(call: StoreCall, limits: CallLimits): boolean {
     this.onCall?.(call.rule);
     return this.#pending.track(call, limits);
   }

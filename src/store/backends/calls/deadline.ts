@@ -12,6 +12,12 @@ export interface Limits {
   readonly timeoutMs?: number | undefined;
 }
 
+/** The limits of one operation. */
+export interface CallLimits extends Limits {
+  /** How long the result is of use, for a call without a timeout because its outcome must be known once it is sent. */
+  readonly wantedMs?: number | undefined;
+}
+
 export const timedOut = (timeoutMs: number): QuorateError =>
   new QuorateError('timeout', `the store did not respond within ${Math.round(timeoutMs)} ms`);
 export const aborted = (cause: unknown): QuorateError =>

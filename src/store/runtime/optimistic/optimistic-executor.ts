@@ -13,6 +13,7 @@ import { toBytes, toText } from '../../../primitives/byte-string.ts';
 import type { AttemptLimits } from '../../backends/backend.ts';
 import { hasCode } from '../../backends/calls/failures.ts';
 import type { RetryingClient } from '../../backends/calls/retrying-client.ts';
+import { Backlog } from '../backlog.ts';
 import type { PendingCalls, StoreCall } from '../calls.ts';
 import type { ClusterMode } from '../cluster-mode.ts';
 import type { SessionKeeper } from '../session.ts';
@@ -90,15 +91,26 @@ export class OptimisticExecutor {
   }
 
   async #drain(lane: Lane): Promise<void> {
+    const { clock } = this.#init.client;
+    const backlog = new Backlog(clock);
     lane.running = true;
     while (lane.queue.length > 0) {
-      await (lane.backoff?.free ?? endOfTurn(this.#init.client.clock));
+      await (lane.backoff?.free ?? endOfTurn(clock));
+      const next = lane.queue.slice(0, lane.callsMax);
+      const drops = backlog.dropper(next.reduce((sum, { bytes }) => sum + bytes, 0));
+      for (const call of lane.queue) if (!call.settled && !drops(call)) break;
+      const waiting = lane.queue.findIndex(({ settled }) => !settled);
+      lane.abandoned -= lane.queue.splice(0, waiting < 0 ? lane.queue.length : waiting).length;
+      if (waiting < 0) break;
       let count = 0;
       for (let bytes = 0; count < Math.min(lane.callsMax, lane.queue.length); count++) {
         bytes += lane.queue[count]!.blobs[0]?.length ?? 0;
         if (count > 0 && bytes > laneBytesMax) break;
       }
-      await this.#run(lane.queue.splice(0, count), lane);
+      const calls = lane.queue.splice(0, count);
+      const sentMs = clock.monotonicMs();
+      await this.#run(calls, lane);
+      backlog.answered(calls, sentMs);
     }
     lane.running = false;
   }
