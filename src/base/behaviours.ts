@@ -108,6 +108,7 @@ const behaviours = {
     'tenants',
     'unstorable-children',
     'worker-settings',
+    'try-locks',
   ],
 } as const satisfies Partial<Record<Release, readonly string[]>>;
 

@@ -99,6 +99,8 @@ export interface NativeView extends CommonView {
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
   /** Only for `respond`: whether a lock is known to have one key, or at most `permits` of which none states another number. */
   admitsAll(prefix: ByteString, permits: number): boolean;
+  /** Whether a further contender with these `permits` would hold the lock at once. */
+  hasFreePermit(prefix: ByteString, permits: number): boolean;
   /** Deletes a key if it was last modified at `revision`. Nothing else in this commit may change it. */
   deleteIfAt(key: ByteString, revision: number): boolean;
   /** Writes the buffered removals of expired keys at a revision of their own. */

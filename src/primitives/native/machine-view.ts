@@ -178,6 +178,24 @@ export class MachineView implements NativeView {
     return this.scans.getOrInsertComputed(prefix, () => this.#scanLock(prefix, permits)) <= permits;
   }
 
+  hasFreePermit(prefix: ByteString, permits: number): boolean {
+    const holder = this.locks.holderOf(prefix);
+    if (holder !== undefined) return Math.min(permits, permitsOf(holder.key)) > 1;
+    // The index only saves the scan: the result and the charge are the same without it.
+    const { index } = this.locks;
+    const count = index.keyCount(prefix);
+    if (
+      count !== undefined &&
+      (count >= permits || count === index.countStating(prefix, permits))
+    ) {
+      this.charge(Math.min(count, permits) * keyChangeBytes);
+      return count < permits;
+    }
+    const keys = this.keys(prefix, endOf(prefix), permits);
+    this.charge(keys.length * keyChangeBytes);
+    return keys.length < permits && keys.every((key) => permitsOf(key) > keys.length);
+  }
+
   /** The number of a lock's keys, or Infinity unless it is known that they may all hold it. */
   #scanLock(prefix: ByteString, permits: number): number {
     const limit = Math.min(permits + 1, scannedKeysMax);

@@ -10,7 +10,7 @@ import type { FenceArgs } from '../fence.ts';
 import { countHits } from '../hit-count.ts';
 import { deleteRange, putKey, write } from '../keys.ts';
 import { resetLimit, takeLimit, takeQuota } from '../limit.ts';
-import { acquireLock, authorizeLock, openSession, releaseLock } from '../lock.ts';
+import { acquireLock, authorizeLock, openSession, releaseLock, tryLocks } from '../lock.ts';
 import { openOutput } from '../output/rules.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { authorizeQueue } from '../queue/open-queue.ts';
@@ -61,6 +61,9 @@ const checks: ReadonlyMap<string, Check> = new Map([
     if (action !== 'read') view.authorize('write', key);
   }),
   check(acquireLock, (view, [key]) => authorizeLock(view, key)),
+  check(tryLocks, (view, [keys]) => {
+    for (const key of keys) authorizeLock(view, key);
+  }),
   check(releaseLock, (view, [key]) => view.authorize('write', key)),
   check(invokeChild, (view, { queue, child }) => {
     authorizeQueue(view, 'write', queue);

@@ -13,7 +13,7 @@ import { countHits } from '../hit-count.ts';
 import { onKeyRevisionTimer, onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
 import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
-import { acquireLock, openSession, releaseLock } from '../lock.ts';
+import { acquireLock, openSession, releaseLock, tryLocks } from '../lock.ts';
 import { appendOutput, openOutput, readOutput } from '../output/rules.ts';
 import { onShelfTimer } from '../output/shelves.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
@@ -90,7 +90,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [getKey, putKey, pushItem, write, deleteRange],
   [getCounter, addToCounter, setCounter, takeLimit, takeQuota, resetLimit, countHits],
   [freeCounters, getCacheKey, setCacheKey, dropCacheKeys],
-  [acquireLock, releaseLock, openSession],
+  [acquireLock, tryLocks, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, extendClaim, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem, rescheduleItem],
   [

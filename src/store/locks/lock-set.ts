@@ -5,6 +5,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import { locksMax } from '../../primitives/lock.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
@@ -16,6 +17,7 @@ import {
   type HeldLock,
   JointRequest,
   type SemaphoreOptions,
+  tryAcquire,
   withLock,
 } from './lock.ts';
 
@@ -30,14 +32,12 @@ export interface HeldLocks {
 /** With one name, it is also that lock's `Held`. */
 export type LockSet = HeldLocks & Pick<HeldLock, 'lost' | 'release'>;
 
-const namesMax = 100;
-
 /** The keys of the locks, in the order in which to take them. @throws QuorateError `invalid-name`, `invalid-config` */
 export function lockKeysOf(names: string | readonly string[]): string[] {
   const given: readonly string[] = Array.isArray(names) ? names : [names];
   const keys = [...new Set(Array.from(given, (name) => namedKey('lock', name)))].sort();
-  if (keys.length >= 1 && keys.length <= namesMax) return keys;
-  throw wrongValue('the number of lock names', keys.length, `from 1 to ${namesMax}`);
+  if (keys.length >= 1 && keys.length <= locksMax) return keys;
+  throw wrongValue('the number of lock names', keys.length, `from 1 to ${locksMax}`);
 }
 
 /** Takes all of the locks under one `waitMs`, or none. Call it within a lock task. */
@@ -47,6 +47,8 @@ export async function acquireAll(
   options: AcquireOptions,
 ): Promise<LockSet> {
   const sinceMs = core.clock.monotonicMs();
+  const tried = options.waitMs === 0 ? await tryAcquire(core, keys, options, true) : undefined;
+  if (tried !== undefined) return setOf(new Map(keys.map((key, at) => [key, tried[at]!])));
   for (;;) {
     const holds = new Map<string, HeldLock>();
     const { mode = 'native' } = core.executor.cluster;

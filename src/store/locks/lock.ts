@@ -4,20 +4,20 @@ import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { checkInteger, checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readOptions } from '../../base/known-options.ts';
-import { fromText, toText } from '../../primitives/byte-string.ts';
-import { acquireLock, contenderKey, releaseLock } from '../../primitives/lock.ts';
+import { toText } from '../../primitives/byte-string.ts';
+import { permitsMax } from '../../primitives/lock.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
-import { hasCode, isTransient } from '../backends/calls/failures.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { HandlerSignal, signalOf, withSignal } from '../runtime/handler-signal.ts';
 import { inLockScope } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
-import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
-import type { Contender, Turn } from './lock-watch.ts';
+import type { Turn } from './lock-watch.ts';
 import { lockWatchesOf } from './lock-watch.ts';
+import { abandon, abandonAll, join, leave, lockTaken, type Place, tryJoin } from './places.ts';
 
 /** What a handler receives while it holds a lock. */
 export interface Held extends Fence {
@@ -56,12 +56,6 @@ export interface HeldLock extends Held {
   readonly lost: boolean;
   /** Resolves once the release has committed or the session has ended. Never rejects. */
   release(): Promise<void>;
-}
-
-interface Place extends Contender {
-  readonly session: Session;
-  readonly number: number;
-  readonly granted: boolean;
 }
 
 export type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
@@ -136,22 +130,18 @@ export async function acquire(
 ): Promise<HeldLock> {
   const { client, clock } = core;
   const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
-  checkNumber('waitMs', waitMs);
-  checkInteger('permits', permits, 1, 10_000);
+  if (waitMs === 0 && together === undefined) {
+    const holds = await tryAcquire(core, [key], options, isDrained);
+    if (holds !== undefined) return holds[0]!;
+  }
   const untilMs = sinceMs + waitMs;
-  // `waitMs` bounds the wait for other holders, not for the cluster.
-  const deadline = new Deadline(
-    { clock, closed: core.phase.signal('ending') },
-    { signal, timeoutMs: waitMs + client.timeoutMs },
-  );
+  const deadline = deadlineOf(core, options);
   const interrupted = core.phase.signal('interrupted');
   const isFromHook = interrupted.aborted;
   try {
     for (let failures = 1; ; failures++) {
       if (deadline.over !== undefined) await deadline.fail();
-      // Let the request finish even if the caller aborts, so that `abandon` can delete the key that
-      // it wrote. Otherwise the key would block the lock.
-      const joining = together?.take(key, permits) ?? join(core, key, permits);
+      const joining = together?.take(key, permits, deadline) ?? join(core, key, permits, deadline);
       let turn: Turn = 'gone';
       try {
         const place = await deadline.for(joining);
@@ -174,15 +164,64 @@ export async function acquire(
         throw error;
       }
       void abandon(core, joining);
-      if (turn === 'taken')
-        throw new QuorateError('lock-taken', `${key} was not free within waitMs (${waitMs} ms)`, {
-          details: { key },
-        });
+      if (turn === 'taken') throw lockTaken(key, waitMs);
       await deadline.pause(client.backoffMs(failures));
     }
   } finally {
     deadline.end();
   }
+}
+
+/**
+ * Takes all of the locks or none, without joining their queues, where it would stand in another caller's way.
+ * Resolves to undefined if the cluster cannot do that.
+ * @throws QuorateError like {@link acquire}
+ */
+export async function tryAcquire(
+  core: Core,
+  keys: readonly string[],
+  options: AcquireOptions,
+  isDrained: boolean,
+): Promise<HeldLock[] | undefined> {
+  const { client } = core;
+  const { cluster } = core.executor;
+  const { signal, permits = 1 } = options;
+  const deadline = deadlineOf(core, options);
+  const interrupted = core.phase.signal('interrupted');
+  const isFromHook = interrupted.aborted;
+  try {
+    // Before the cluster's level is known, the request itself finds it out.
+    for (let failures = 1; cluster.mode === undefined || cluster.has('try-locks'); failures++) {
+      if (deadline.over !== undefined) await deadline.fail();
+      const trying = tryJoin(core, keys, permits, deadline);
+      try {
+        const places = await deadline.for(trying);
+        if (isDrained && interrupted.aborted && !isFromHook) throw interrupted.reason;
+        if (places?.[0]?.session.alive && deadline.over === undefined)
+          return places.map((place) => new Hold(core, place, signal));
+      } catch (error) {
+        abandonAll(core, trying);
+        if (hasCode(error, 'native-store-required')) break;
+        throw error;
+      }
+      abandonAll(core, trying);
+      await deadline.pause(client.backoffMs(failures));
+    }
+    return undefined;
+  } finally {
+    deadline.end();
+  }
+}
+
+/** Checks the options. `waitMs` bounds the wait for other holders, not for the cluster. */
+function deadlineOf({ client, clock, phase }: Core, options: AcquireOptions): Deadline {
+  const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
+  checkNumber('waitMs', waitMs);
+  checkInteger('permits', permits, 1, permitsMax);
+  return new Deadline(
+    { clock, closed: phase.signal('ending') },
+    { signal, timeoutMs: waitMs + client.timeoutMs },
+  );
 }
 
 /**
@@ -201,15 +240,17 @@ export class JointRequest {
   }
 
   /** The first call sends all requests. Undefined if this one was taken before. */
-  take(key: string, permits: number): Promise<Place | undefined> | undefined {
+  take(key: string, permits: number, deadline: Deadline): Promise<Place | undefined> | undefined {
     if (this.#untaken === undefined) {
-      this.#untaken = new Map(this.#keys.map((each) => [each, join(this.#core, each, permits)]));
+      this.#untaken = new Map(
+        this.#keys.map((each) => [each, join(this.#core, each, permits, deadline)]),
+      );
       // Whoever takes or withdraws a request handles its failure.
       void Promise.allSettled(this.#untaken.values());
     }
     // A new request must not queue behind its own withdrawn one, which would count as another holder.
     if (this.#withdrawn !== undefined)
-      return this.#withdrawn.then(() => join(this.#core, key, permits));
+      return this.#withdrawn.then(() => join(this.#core, key, permits, deadline));
     const joining = this.#untaken.get(key);
     this.#untaken.delete(key);
     return joining;
@@ -222,41 +263,6 @@ export class JointRequest {
     this.#withdrawn ??= Promise.all(untaken.map((joining) => abandon(this.#core, joining)));
     return this.#withdrawn;
   }
-}
-
-/** Resolves to undefined if the session was lost or could not be opened yet. */
-async function join(core: Core, lockKey: string, permits: number): Promise<Place | undefined> {
-  const prefix = `${fromText(lockKey)}/`;
-  let session: Session;
-  try {
-    session = core.sessions.live ?? (await core.sessions.current());
-  } catch (error) {
-    if (!isTransient(error)) throw error;
-    core.client.report({ action: 'open a session' }, error);
-    return undefined;
-  }
-  const number = session.numbers.take(prefix);
-  const key = contenderKey(prefix, `${session.id}-${number}`, permits);
-  try {
-    const { value: granted, revision: token } = await core.executor.run(
-      acquireLock,
-      [key, fromText(core.instance), session.id, lockWatchesOf(core).has(prefix) ? 0 : permits],
-      { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY },
-    );
-    return { prefix, key, token, session, number, granted };
-  } catch (error) {
-    session.failedToAcquire(error);
-    session.numbers.release(prefix, number);
-    if (session.alive || hasCode(error, 'closing')) throw error;
-    return undefined;
-  }
-}
-
-function abandon(core: Core, joining: Promise<Place | undefined>): Promise<unknown> {
-  return joining.then(
-    (place) => place && leave(core, place),
-    (err: unknown) => core.logger.debug({ err }, 'a lock request failed'),
-  );
 }
 
 const released = (): QuorateError => new QuorateError('lock-lost', 'the lock was released');
@@ -313,21 +319,4 @@ class Hold implements HeldLock {
     });
     return this.#releasing;
   }
-}
-
-/** Deletes the key, retrying while the session lives. Returns whether something else had deleted it. */
-async function leave(core: Core, place: Place): Promise<boolean> {
-  const { client, executor } = core;
-  const { session, prefix, number, key, token } = place;
-  let attempts = 0;
-  const reply = await client.persist(
-    { action: 'release a lock', fields: { key }, signal: session.lost },
-    () => {
-      attempts++;
-      return executor.run(releaseLock, [key, token]);
-    },
-  );
-  if (reply !== undefined) session.numbers.release(prefix, number);
-  if (reply?.value === true) lockWatchesOf(core).released(place);
-  return reply?.value === false && attempts === 1;
 }

@@ -60,7 +60,7 @@ it.each<[string, boolean, Sized['rule'], object]>([
 
 it('every operation has `isEssential`, or is listed here as safe to reject', () => {
   const newWork = [
-    ...['put', 'delete-range', 'counter-add', 'counter-set', 'lock', 'publish'],
+    ...['put', 'delete-range', 'counter-add', 'counter-set', 'lock', 'try-lock', 'publish'],
     ...['limit', 'limit-until', 'limit-reset', 'limit-hit'],
     ...['push', 'send', 'send-or-start', 'retry', 'discard', 'cancel', 'purge', 'queue-hook-trim'],
     ...['tenant', 'tenants', 'tenant-set', 'tenant-pause', 'tenant-resume', 'tenant-purge'],

@@ -132,7 +132,8 @@ it.each(['timeout', 'lock-taken', 'access-denied'] as const)(
     if (code === 'timeout') t.inject('lock', (send) => t.sleep(10_500).then(send));
     else if (code === 'access-denied') t.inject('range', failing(code));
     else t.inject('lock', (send) => send().then(failing('outcome-unknown', true)));
-    await rejects(t.within(10_500, tryLock(t.store)), code);
+    const taking = t.store.lock('l', () => {}, { waitMs: 0.5 });
+    await rejects(t.within(10_500, taking), code);
     await tryLock(t.other);
   },
 );

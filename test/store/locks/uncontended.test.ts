@@ -200,7 +200,10 @@ it('ends only the locks of the lease that was revoked', async () => {
 it('a lock is granted once despite a lost response, and a semaphore admits only `permits` holders', async () => {
   const t = await locks();
   t.inject('lock', losingReply);
-  await t.within(50, tryLock(t.store));
+  await t.within(
+    50,
+    t.store.lock('l', () => {}),
+  );
   expect(t.machine.model.revision).toBe(2);
   for (const at of numbers(3))
     void t.store.lock('l', () => t.sleep(t.seen.push(at)), { permits: 2 });

@@ -42,6 +42,7 @@ it.each<[string, unknown, string[]]>([
   ['limit-hit', { key: 'l', action: 'read' }, ['read l']],
   ['limit-hit', { key: 'l', action: 'add' }, ['read l', 'write l']],
   ['lock', ['l/k'], ['read l/ l0', 'write l/k']],
+  ['try-lock', [['l/k', 'm/k']], ['read l/ l0', 'write l/k', 'read m/ m0', 'write m/k']],
   ['unlock', ['l/k'], ['write l/k']],
   ['session', {}, []],
   ['invoke', { queue: 'q', child: { queue: 'c' } }, [...writeQueue('q'), ...writeQueue('c')]],

@@ -313,6 +313,20 @@ export class EntryGenerator {
         ],
       ],
     ],
+    [
+      'try-lock',
+      () => [
+        [
+          Array.from({ length: this.below(4) }, () =>
+            this.#chance(0.1)
+              ? this.#key()
+              : `quorate/lock/${this.#pick([...'abcd'])}/${this.below(4)}~${1 + this.below(3)}`,
+          ),
+          this.#chance(0.5) ? 'me' : 'i'.repeat(this.#longLength),
+          this.#pick(leases),
+        ],
+      ],
+    ],
     ['unlock', () => [this.#lock()]],
     ['session', () => [{ lease: this.#pick(leases), ttlSeconds: 10 }]],
     ['claim', this.#claim],
