@@ -7,7 +7,7 @@ import { all, modes } from '../support/virtual-cluster.ts';
 describe.each(modes)('a store in %s mode', (mode) => {
   it('passes a signal and a timeout with every backend request, and fetches no stored value that it does not need', async () => {
     const t = rig(mode);
-    const large = 'x'.repeat(5_000);
+    const large = 'x'.repeat(20_000);
     await t.remote.pushMany([{ value: 0 }, { value: large }]);
     await t.other.put('k', large);
     const spies = (['native', 'call'] as const).map((method) =>
