@@ -23,7 +23,10 @@ interface Report {
 function startReplica(directory: string, name: string) {
   const script = new URL('./overload-replica.mjs', import.meta.url);
   const bucket = join(directory, 'bucket');
-  const child = fork(script, [join(directory, name), bucket, name], { execArgv: ['--expose-gc'], silent: true });
+  const child = fork(script, [join(directory, name), bucket, name], {
+    execArgv: ['--expose-gc'],
+    silent: true,
+  });
   let output = '';
   for (const stream of [child.stdout!, child.stderr!])
     stream.on('data', (text) => {

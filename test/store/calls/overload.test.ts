@@ -19,7 +19,8 @@ function slowStore(mode: (typeof modes)[number] = 'native') {
       return override(backend, {
         async native(request, limits) {
           const { header } = decodeMessage<{ sequence?: number; calls?: unknown[] }>(request);
-          if (header.sequence && header.calls) await cluster.sleep(link.delayMs(header.calls.length));
+          if (header.sequence && header.calls)
+            await cluster.sleep(link.delayMs(header.calls.length));
           return native(request, limits);
         },
         async transact(request, limits) {
