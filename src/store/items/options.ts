@@ -320,6 +320,9 @@ export function readTime(name: string, given: unknown): number | undefined {
       given,
       'a valid Date, a time in milliseconds, or ISO text with an offset',
     );
+  // As seconds, these are the years from 2001 to 2286. As milliseconds, they are early 1970.
+  if (timeMs >= 1e9 && timeMs <= 1e10)
+    throw wrongValue(name, timeMs, 'a time in milliseconds, not seconds: multiply it by 1,000');
   return timeMs;
 }
 

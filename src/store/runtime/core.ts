@@ -53,6 +53,8 @@ export class Core {
   readonly work = new StoreWork();
   /** The queues whose stored schedules this store has used, for the metrics. */
   readonly scheduledQueues = new Set<string>();
+  /** The current problems of this instance's features, for `health()`. */
+  readonly warnings = new Set<string>();
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();
   /** By workflow: executions whose code did not match their history, and events that no wait took. */

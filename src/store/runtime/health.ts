@@ -23,7 +23,7 @@ export interface StoreHealth {
   readonly status: 'ok' | 'no-quorum' | 'no-space' | 'corrupt' | 'closed' | 'error';
   /** What is wrong. Absent if `ok`. */
   readonly message?: string;
-  /** A problem that does not affect readiness, with its cause: a stalled backup, a hung disk, little space, or an expiring certificate. */
+  /** A problem that does not affect readiness, with its cause: a stalled backup, a hung disk, little space, a hung scheduled run, or an expiring certificate. */
   readonly warning?: string;
 }
 
@@ -77,7 +77,10 @@ export async function readBarrier(backend: Backend, limits: AttemptLimits): Prom
 }
 
 /** Calls the backend directly, so that a backlog of batched calls does not delay the probe. */
-function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefault }: CallOptions) {
+function probe(
+  { client, executor, warnings }: Core,
+  { signal, timeoutMs = timeoutMsDefault }: CallOptions,
+) {
   const { backend } = client;
   backend.checkConnected();
   return client.retry({ signal, timeoutMs }, async (limits): Promise<Finding> => {
@@ -89,7 +92,7 @@ function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefaul
     if (fault !== undefined && fault.status !== 'ok') return { ok: false, ...fault };
     const [status] = await checks;
     const alarm = status === undefined ? await backend.alarm(limits) : status.alarm;
-    const warning = [fault?.message, status?.warning].filter(Boolean).join('; ');
+    const warning = [fault?.message, status?.warning, ...warnings].filter(Boolean).join('; ');
     return alarm === undefined
       ? { ok: true, status: 'ok', ...(warning && { warning }) }
       : { ok: false, status: alarm, message: messages[alarm] };

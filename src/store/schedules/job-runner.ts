@@ -195,7 +195,7 @@ export class JobRunner {
     try {
       await traceScheduledRun(name, running, () =>
         asOpenRun(this.#job, run, () =>
-          handlerContext.leave(() => this.#longRuns.limit(this.#held, run, call)),
+          handlerContext.leave(() => this.#longRuns.limit(this.#held, run, time, call)),
         ),
       );
     } finally {

@@ -14,6 +14,10 @@ import type { JobDefinition } from './options.ts';
 
 /** So that a frequent job whose runs are always a little slow does not flood the log. */
 const warnEveryMs = 60_000;
+/** How long a run holds up the next one before `health()` reports it. */
+const unhealthyAfterMs = 3_600_000;
+/** Without `timeoutMs`, a run may last this long, and in any case until its next time. */
+const timeoutMsMin = 86_400_000;
 
 export class LongRuns {
   readonly #core: Core;
@@ -27,7 +31,7 @@ export class LongRuns {
 
   /** Warns once the job's next time is well past, and again whenever the run has lasted twice as long. */
   watch(due: string): Cancel {
-    const { clock, logger } = this.#core;
+    const { clock, logger, warnings } = this.#core;
     const startedMs = clock.wallMs();
     let cancel: Cancel;
     const warnAt = (wantedMs: number): void => {
@@ -43,7 +47,26 @@ export class LongRuns {
       });
     };
     warnAt(this.#overdueMs(startedMs));
-    return () => cancel();
+    const warning = `the run of the job "${this.#job.name}" for ${due} has held up the next one for over an hour: if it hangs, set the option \`timeoutMs\``;
+    const cancelWarning = after(clock, this.#untilNextMs(due) + unhealthyAfterMs, () =>
+      warnings.add(warning),
+    );
+    return () => {
+      cancel();
+      cancelWarning();
+      warnings.delete(warning);
+    };
+  }
+
+  /** How long an attempt of the run for this time may take, from now. */
+  #timeoutMsOf(due: string): number {
+    return this.#job.timeoutMs ?? Math.max(timeoutMsMin, this.#untilNextMs(due));
+  }
+
+  /** It is 0 for a late run or a retry whose next time has passed already. */
+  #untilNextMs(due: string): number {
+    const nextMs = this.#job.times.next(Date.parse(due)) ?? Number.POSITIVE_INFINITY;
+    return Math.max(0, Math.ceil(nextMs - this.#core.clock.wallMs()));
   }
 
   /** A run that ends just after the next time only delays that run a little. */
@@ -55,8 +78,14 @@ export class LongRuns {
   }
 
   /** Runs one attempt, and rejects if its outcome is void. At the timeout it fires the attempt's signal, and rejects at once. */
-  async limit(held: HeldLock, run: Work, work: (signal: HandlerSignal) => unknown): Promise<void> {
-    const { name, timeoutMs = Number.POSITIVE_INFINITY } = this.#job;
+  async limit(
+    held: HeldLock,
+    run: Work,
+    due: string,
+    work: (signal: HandlerSignal) => unknown,
+  ): Promise<void> {
+    const { name } = this.#job;
+    const timeoutMs = this.#timeoutMsOf(due);
     const own = new HandlerSignal(this.#core.clock);
     const unlisten = whenFired([held.signal], (reason) => {
       // A run that stops its own schedule has not been interrupted.

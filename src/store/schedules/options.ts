@@ -21,7 +21,7 @@ export interface ScheduleOptions {
   readonly attempts?: number;
   /**
    * How long one attempt may take. Its signal then fires, its `writes` are dropped, and the next attempt
-   * starts without waiting for it. Default: no limit.
+   * starts without waiting for it. Default: a day, or until the job's next time if that is later.
    */
   readonly timeoutMs?: number;
   /**

@@ -5,6 +5,7 @@
 
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/known-options.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import { campaign } from '../locks/lead.ts';
@@ -22,8 +23,8 @@ import {
 import { startWaiting } from './run-waits.ts';
 import { Timetable } from './timetable.ts';
 
-/** How many schedules of each name are active on a store. */
-const activeNamesOf = perStore(() => new Map<string, number>());
+/** The timing of each name that is active on a store, and how many schedules have it. */
+const activeNamesOf = perStore(() => new Map<string, { readonly timing: string; count: number }>());
 
 /** A job that this instance schedules. */
 export class Schedule {
@@ -109,18 +110,22 @@ export class Schedule {
 
   #register(): void {
     const { name } = this;
-    const counts = activeNamesOf(this.#core);
-    if (counts.has(name)) {
+    const { pattern, timeZone } = this.#job.times;
+    const timing = `"${pattern.trim().replace(/\s+/g, ' ').toUpperCase()}" in ${timeZone}`;
+    const names = activeNamesOf(this.#core);
+    const active = names.getOrInsert(name, { timing, count: 0 });
+    if (active.timing !== timing) {
+      const text = `cannot schedule the job "${name}" at ${timing}, because this store already schedules it at ${active.timing}: stop() that one or use another name`;
+      throw new QuorateError('invalid-config', text, { details: { name } });
+    }
+    if (active.count++ > 0) {
       this.#core.logger.warn(
         { job: name },
         'a job of this name is already scheduled on this store, and only one of them runs: stop() the other or use another name',
       );
     }
-    counts.set(name, (counts.get(name) ?? 0) + 1);
     this.#ending.signal.addEventListener('abort', () => {
-      const left = counts.get(name)! - 1;
-      if (left === 0) counts.delete(name);
-      else counts.set(name, left);
+      if (--active.count === 0) names.delete(name);
     });
   }
 }
