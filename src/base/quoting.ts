@@ -15,12 +15,31 @@ export function shortened(text: string, charactersMax: number): string {
 }
 
 /** Hides credentials before it shortens, because a cut could part one from the name that gives it away. */
-export function withoutCredentials(text: string, charactersMax: number): string {
+export function withoutCredentials(text: string, charactersMax = searchedCharactersMax): string {
   if (!text.includes('@') && !text.includes('=')) return shortened(text, charactersMax);
   const hidden = shortened(text, searchedCharactersMax)
     .replace(userInfo, '://***@')
     .replace(secretParameter, '$1***');
   return shortened(hidden, charactersMax);
+}
+
+/** Parses JSON, and hides the credentials in its strings. */
+export function parseWithoutCredentials(json: string): unknown {
+  return JSON.parse(json, (_, value) =>
+    typeof value === 'string' ? withoutCredentials(value) : value,
+  );
+}
+
+/** Begins the message of a schema's failure. A path follows, and then the schema's own words, on one line. */
+export const schemaMismatch = 'the schema rejects ';
+const schemaWords = new RegExp(`(${schemaMismatch}[^:…\\n]*)[^\\n]*`, 'g');
+
+/**
+ * Drops the schema's words from a message or stack, since they quote the value. It goes by the text,
+ * which is all that remains of an error that was wrapped or stored.
+ */
+export function withoutSchemaWords(text: string): string {
+  return text.replace(schemaWords, '$1');
 }
 
 /** A value that the caller gave. It may be a mistyped address, so any `user:password@` is hidden. */

@@ -3,7 +3,7 @@
  * input needs, as a structural type: schemas of valibot, zod, arktype and others fit it.
  */
 import { QuorateError } from '../base/errors.ts';
-import { shortened } from '../base/quoting.ts';
+import { schemaMismatch, shortened } from '../base/quoting.ts';
 
 /** A schema that validates an `Input` and returns an `Output` or a list of issues. */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -46,7 +46,8 @@ function accepted<Output>(result: SchemaResult<Output>): Output {
     path: path.map((step) => String(typeof step === 'object' ? step.key : step)),
   }));
   const text = issues.map(({ message, path }) => `${path.join('.') || 'input'}: ${message}`);
-  throw new QuorateError('invalid-input', shortened(text.join('; '), 1_024), {
+  const line = schemaMismatch + text.join('; ').replaceAll('\n', ' ');
+  throw new QuorateError('invalid-input', shortened(line, 1_024), {
     details: { issues },
   });
 }

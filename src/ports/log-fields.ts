@@ -2,7 +2,7 @@
  * What a logger may see. An HTTP client's error holds its request, with headers and body, so a logger gets a
  * copy with only the name, message, code, stack and causes.
  */
-import { withoutCredentials } from '../base/quoting.ts';
+import { withoutCredentials, withoutSchemaWords } from '../base/quoting.ts';
 import { isError } from '../base/type-checks.ts';
 import type { LogFacts } from './logger.ts';
 
@@ -27,7 +27,9 @@ export function loggable(fields: LogFacts): LogFacts {
 }
 
 function cleaned<Value>(value: Value, charactersMax = textCharactersMax): Value | string {
-  return typeof value === 'string' ? withoutCredentials(value, charactersMax) : value;
+  return typeof value === 'string'
+    ? withoutCredentials(withoutSchemaWords(value), charactersMax)
+    : value;
 }
 
 function errorOf(thrown: unknown, budget: { left: number }): unknown {

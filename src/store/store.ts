@@ -591,7 +591,7 @@ export class Store extends Keyspace<string> {
    * that call this. A failed run is retried, and another instance takes over after a crash.
    *
    * @param cron `minute hour day month weekday`, with an optional leading seconds field
-   * @throws QuorateError `invalid-config`, `invalid-name`
+   * @throws QuorateError `invalid-name`; `invalid-config`, also if this store schedules the name with another timing
    *
    * @example
    * ```ts
@@ -711,7 +711,7 @@ export class Store extends Keyspace<string> {
    * and again the flush after it.
    *
    * @throws QuorateError `writes-lost` if the store has recovered since `write` was called, and may have
-   *   dropped what that wrote or read. `timeout`, `aborted`, `closing`
+   *   dropped what that wrote or read. `timeout`, `aborted`, `closing`. Once `write` was called, each has `maybeApplied`.
    */
   flush<Result>(write: () => Result | Promise<Result>, options?: CallOptions): Promise<Result>;
   async flush(

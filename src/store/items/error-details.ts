@@ -1,6 +1,7 @@
 /** The parts of an error that an item keeps as values: its name, `code`, `cause` and `errors`. */
 import { clipText } from '../../base/clip-text.ts';
 import { stringifyJson } from '../../base/json.ts';
+import { parseWithoutCredentials } from '../../base/quoting.ts';
 import { diagnosticLengthMax } from '../../primitives/queue/item-texts.ts';
 import { describeError } from '../backends/calls/failures.ts';
 import { codeOf, fieldOf, listOf } from './failure-text.ts';
@@ -74,7 +75,7 @@ function innerOf(value: unknown, path: Set<unknown>, budget: Budget): unknown {
   if (value === undefined || path.has(value) || budget.left-- <= 0) return undefined;
   // Detect errors by their `stack`, because those of other realms fail `instanceof`.
   const json = typeof fieldOf(value, 'stack') === 'string' ? undefined : jsonOf(value);
-  if (json !== undefined && json.length <= budget.lengthMax) return JSON.parse(json);
+  if (json !== undefined && json.length <= budget.lengthMax) return parseWithoutCredentials(json);
   const message = clipText(describeError(value).error, budget.lengthMax);
   const { name = 'Error', ...details } = detailsOf(value, new Set(path).add(value), budget);
   return { name, message, ...details };

@@ -4,6 +4,7 @@
  */
 import { clipText } from '../../base/clip-text.ts';
 import { has } from '../../base/prototypes.ts';
+import { withoutCredentials } from '../../base/quoting.ts';
 import { describeError } from '../backends/calls/failures.ts';
 
 const linesMax = 20;
@@ -52,7 +53,8 @@ export function listOf(errors: unknown): unknown[] {
 
 export function codeOf(error: unknown): string | number | undefined {
   const code = fieldOf(error, 'code');
-  return typeof code === 'string' || typeof code === 'number' ? code : undefined;
+  if (typeof code === 'string') return withoutCredentials(code);
+  return typeof code === 'number' ? code : undefined;
 }
 
 export function fieldOf(error: unknown, name: string): unknown {

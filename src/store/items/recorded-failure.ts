@@ -1,10 +1,11 @@
 /**
  * A step's failure as JSON. The handler always gets an error that was rebuilt from that JSON, also on the
- * first run, so a `catch` block takes the same branch on every run.
+ * first run, so a `catch` block takes the same branch on every run. Like the log, it holds no credentials.
  */
 import { clipText } from '../../base/clip-text.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
+import { parseWithoutCredentials, withoutCredentials } from '../../base/quoting.ts';
 import { failureSizeMax } from '../../primitives/workflow/journal.ts';
 import { describeError } from '../backends/calls/failures.ts';
 import { describeFailure } from './failure-text.ts';
@@ -72,7 +73,8 @@ export function failureMessage(json: string): string {
 }
 
 function recordOf(thrown: unknown, limits: Limits, outer: readonly unknown[]): Recorded {
-  const clip = (text: string): string => clipText(text, Math.max(limits.length, 16));
+  const clip = (text: string): string =>
+    clipText(withoutCredentials(text), Math.max(limits.length, 16));
   limits.left--;
   const { error: message, stack } = describeError(thrown);
   try {
@@ -81,7 +83,7 @@ function recordOf(thrown: unknown, limits: Limits, outer: readonly unknown[]): R
     const given = Object(thrown) as Record<string, unknown>;
     if (!(thrown instanceof Error) && stack === undefined) {
       const json = stringifyJson(thrown);
-      if (json.length <= limits.length) return { value: JSON.parse(json) };
+      if (json.length <= limits.length) return { value: parseWithoutCredentials(json) };
     }
     const path = [...outer, thrown];
     const inner = (each: unknown): Recorded[] =>

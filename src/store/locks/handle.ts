@@ -5,6 +5,7 @@ import { checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/known-options.ts';
 import { after } from '../../ports/sleep.ts';
+import { withOutcome } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { signalOf, withSignal } from '../runtime/handler-signal.ts';
@@ -99,7 +100,7 @@ async function hold(
   };
   const dispose = async (): Promise<void> => {
     await release();
-    if (expiry !== undefined || locks.lost) throw expiry ?? lockLost(subject);
+    if (expiry !== undefined || locks.lost) throw withOutcome(expiry ?? lockLost(subject), true);
   };
   whenFired([dropped], () => expire('by a queue handler that was suspended'));
   const signal = signalOf(locks);

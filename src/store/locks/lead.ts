@@ -3,6 +3,7 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
 import { readOptions } from '../../base/known-options.ts';
+import { afterCallback } from '../backends/calls/failures.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
@@ -37,7 +38,8 @@ export function lead<Result>(
   work: (leading: Held) => Result | Promise<Result>,
   options: { readonly signal?: AbortSignal | undefined },
 ): Promise<Result> {
-  return core.tasks.run(async () => {
+  let hasLed = false;
+  const leading = async (): Promise<Result> => {
     options = readOptions(options, { signal: 'signal' });
     checkWork(work);
     const key = namedKey('lead', name);
@@ -52,6 +54,7 @@ export function lead<Result>(
       try {
         phase.throwIfReached('ending');
         if (phase.current === 'interrupted') continue;
+        hasLed = true;
         const signals = signalOf(held).nest();
         const result = await tasks.whileLeading(() =>
           handlerContext.extend({ signals }, () => work(held)),
@@ -70,5 +73,9 @@ export function lead<Result>(
         await held.release();
       }
     }
-  }, isEndless);
+  };
+  const fail = (error: unknown): never => {
+    throw hasLed ? afterCallback(error) : error;
+  };
+  return core.tasks.run(() => leading().catch(fail), isEndless);
 }

@@ -7,7 +7,7 @@ import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { permitsMax } from '../../primitives/lock.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
-import { hasCode } from '../backends/calls/failures.ts';
+import { afterCallback, hasCode } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { HandlerSignal, signalOf, withSignal } from '../runtime/handler-signal.ts';
@@ -89,12 +89,16 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release' | 'sign
     const held = await traceLockWait(key, take);
     const signal = signalOf(held);
     let result: Result;
+    let hasRun = false;
     let isCutShort = false;
     try {
       core.phase.throwIfReached('ending');
+      hasRun = true;
       result = await handlerContext.extend({ signals: signal.nest() }, () =>
         inLockScope(() => work(held)),
       );
+    } catch (error) {
+      throw hasRun ? afterCallback(error) : error;
     } finally {
       isCutShort = signal.isCutShort;
       if (isCutShort) signal.reportVoid();
@@ -109,7 +113,7 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release' | 'sign
 
 export function lockLost(key: string): QuorateError {
   const text = `${key} was lost while its handler ran: the session expired or was revoked`;
-  return new QuorateError('lock-lost', text, { details: { key } });
+  return new QuorateError('lock-lost', text, { maybeApplied: true, details: { key } });
 }
 
 /**

@@ -10,7 +10,7 @@ import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
-import { hasCode, withOutcome } from '../backends/calls/failures.ts';
+import { afterCallback, hasCode } from '../backends/calls/failures.ts';
 import { namedKey, strictText } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
@@ -90,8 +90,11 @@ export function once<Result>(
     const { signal, waitMs, keepMs } = options;
     const key = namedKey('once', name);
     checkNumber('keepMs', keepMs, { max: durationMsMax });
-    // Set once a completion was sent, because the run's writes may then have committed.
-    let maybeApplied = false;
+    let hasRun = false;
+    const tracked = (run: Run) => {
+      hasRun = true;
+      return work(run);
+    };
     try {
       for (let runs = 0; ; runs++) {
         const before = await readDone(
@@ -117,8 +120,7 @@ export function once<Result>(
           let done = await readDone(core, key, signal, getKeyDespiteOverload);
           if (done === undefined) {
             const passed = HandlerSignal.of(signal);
-            done = await attempt(core, { key, held, work, keepMs, passed });
-            maybeApplied = true;
+            done = await attempt(core, { key, held, work: tracked, keepMs, passed });
           }
           if (done !== undefined) return resultOf(done, name) as Result;
         } finally {
@@ -126,7 +128,7 @@ export function once<Result>(
         }
       }
     } catch (error) {
-      throw maybeApplied ? withOutcome(error, true) : error;
+      throw hasRun ? afterCallback(error) : error;
     }
   });
 }

@@ -10,7 +10,7 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
-import { withOutcome } from '../backends/calls/failures.ts';
+import { throwAsApplied } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { fenceOf, type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 import { currentHead } from './head.ts';
@@ -43,9 +43,7 @@ export async function deleteMachine(
     { key, end: latin1(rangeOf(key).rangeEnd), holding },
     limits,
   );
-  await removeDeletedData(core, prefix, limits).catch((error: unknown) => {
-    throw withOutcome(error, true);
-  });
+  await removeDeletedData(core, prefix, limits).catch(throwAsApplied);
 }
 
 /** Removes every generation but the current one. Several processes may do so at once. */

@@ -4,6 +4,7 @@ import { spansRestore } from '../../member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
+import { afterCallback } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { ownPrefix } from '../backends/key-layout.ts';
 import { handlerContext } from './handler-context.ts';
@@ -38,14 +39,18 @@ export class Flushes {
   /** Any recovery counts as a loss, because the callback may have skipped a write that it found done. */
   async flushAfter<Result>(write: () => Result | Promise<Result>, limits: Limits): Promise<Result> {
     const before = await this.#client.retry(limits, () => this.#recentRevision());
-    const result = await write();
-    // A store without a bucket may have been restored from a file.
-    const after = await this.#client.retry(
-      limits,
-      async () => (await this.#join()) ?? this.#revision(),
-    );
-    if (spansRestore(before, after)) throw writesLost();
-    return result;
+    try {
+      const result = await write();
+      // A store without a bucket may have been restored from a file.
+      const after = await this.#client.retry(
+        limits,
+        async () => (await this.#join()) ?? this.#revision(),
+      );
+      if (spansRestore(before, after)) throw writesLost();
+      return result;
+    } catch (error) {
+      throw afterCallback(error);
+    }
   }
 
   /** Covers the calling handler from its start. Other callers' writes cannot be told apart. */
@@ -109,5 +114,5 @@ export class Flushes {
 function writesLost(): QuorateError {
   const text =
     'the store was recovered after writes that had not been flushed, and may have lost them: read what is there, repeat what is missing, and flush again';
-  return new QuorateError('writes-lost', text);
+  return new QuorateError('writes-lost', text, { maybeApplied: true });
 }

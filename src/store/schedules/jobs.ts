@@ -8,7 +8,7 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
 import { unescaped } from '../../primitives/record-keys.ts';
-import { withOutcome } from '../backends/calls/failures.ts';
+import { throwAsApplied } from '../backends/calls/failures.ts';
 import { keyText, namedKey, ownPrefix, strictText } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
@@ -139,11 +139,7 @@ export async function deleteJob(core: Core, name: string, options: CallOptions):
   const runs = fromText(namedKey('schedule-run', name));
   await core.executor.run(deleteRange, { key: `${runs}/`, end: `${runs}0` }, limits());
   const deletes = [namedKey('schedule', name), namedKey('schedule-request', name)].map(fromText);
-  try {
-    await core.executor.run(write, { changes: { deletes } }, limits());
-  } catch (error) {
-    throw withOutcome(error, true);
-  }
+  await core.executor.run(write, { changes: { deletes } }, limits()).catch(throwAsApplied);
 }
 
 async function isScheduled({ client }: Core, name: string, options: CallOptions): Promise<boolean> {

@@ -6,7 +6,7 @@ import { warnOnce } from '../../base/warnings.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
 import { endOfTurn, nextSlice, waitAtMost } from '../../ports/sleep.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
-import { hasCode, isTransient } from '../backends/calls/failures.ts';
+import { hasCode, isTransient, throwAsApplied } from '../backends/calls/failures.ts';
 import { ownText } from '../local/own-text.ts';
 import type { Core } from '../runtime/core.ts';
 import { Counters, type Windows } from './counters.ts';
@@ -182,7 +182,7 @@ export class CacheState {
       for (const part of parts) part.onEnd([]);
       await Promise.all(ended);
     }
-    await Promise.all(encodings);
+    await Promise.all(encodings).catch(throwAsApplied);
   }
 
   async invalidate(keys: readonly string[], tags: readonly string[], limits: Limits) {
@@ -196,7 +196,7 @@ export class CacheState {
   async clear(limits: Limits): Promise<void> {
     this.entries.clear();
     await this.#writes.clear(limits);
-    await this.#counters.free(limits);
+    await this.#counters.free(limits).catch(throwAsApplied);
   }
 
   /** @param isLate whether the key's pending entry may be that of a later call */

@@ -194,16 +194,19 @@ export class Writes {
     const limits = { signal, timeoutMs: timeoutMs ?? client.timeoutMs };
     let deadline = new Deadline(client, limits);
     const isSent = deadline.over === undefined;
+    let outcomes: Promise<unknown>[] = [];
     try {
       if (!isSent) await deadline.fail();
       // The first failure ends the wait, and `#run` makes up for each.
-      for (const [at, outcome] of start().entries()) {
+      outcomes = start();
+      for (const [at, outcome] of outcomes.entries()) {
         if (at > 0) deadline = new Deadline(client, limits);
         await deadline.for(outcome);
         deadline.end();
       }
     } catch (error) {
-      if (error !== deadline.over) throw error;
+      // The other parts go on.
+      if (error !== deadline.over) throw outcomes.length > 1 ? withOutcome(error, true) : error;
       throw withOutcome(client.explain(deadline.over!, undefined), isSent);
     } finally {
       deadline.end();

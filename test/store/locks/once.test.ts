@@ -58,8 +58,7 @@ it('once() fails when its writes are rejected, its result is not JSON or its loc
     'reserved-key',
     'malformed-message',
   ] as const) {
-    const maybeApplied = code === 'reserved-key';
-    t.inject('write', failing('peer-failed', maybeApplied));
+    t.inject('write', failing('peer-failed', code === 'reserved-key'));
     t.inject('write', failing(code));
     expect(
       await rejects(
@@ -69,7 +68,7 @@ it('once() fails when its writes are rejected, its result is not JSON or its loc
         ),
         code,
       ),
-    ).toMatchObject({ maybeApplied });
+    ).toMatchObject({ maybeApplied: true });
   }
   for (const value of [1n, forever, Symbol()])
     await rejects(

@@ -1,6 +1,7 @@
 /** Classifies errors by what a retry can achieve. */
-import { type ErrorCode, QuorateError } from '../../../base/errors.ts';
+import { type ErrorCode, errorMark, QuorateError } from '../../../base/errors.ts';
 import { isQuorateError } from '../../../base/has-code.ts';
+import { withoutCredentials } from '../../../base/quoting.ts';
 
 export { hasCode, isQuorateError } from '../../../base/has-code.ts';
 
@@ -87,7 +88,24 @@ export function withOutcome(error: unknown, maybeApplied: boolean): unknown {
   return new QuorateError(code, message, { maybeApplied, details, cause });
 }
 
-/** The message and stack of anything thrown, cut to a size that can always be stored. */
+/** Rethrows the error of a call whose earlier writes have applied. */
+export function throwAsApplied(error: unknown): never {
+  throw withOutcome(error, true);
+}
+
+/**
+ * The error of a call that has run the caller's callback, which may have written. An error of one of the
+ * callback's own calls says nothing about its earlier ones, and remains reachable as the `cause`.
+ */
+export function afterCallback(error: unknown): unknown {
+  if (!isQuorateError(error) || error.maybeApplied) return error;
+  // A copy of the application's own subclass would no longer be one.
+  if (!Object.hasOwn(Object.getPrototypeOf(error) ?? {}, errorMark)) return error;
+  const { code, message, details, cause = error } = error;
+  return new QuorateError(code, message, { maybeApplied: true, details, cause });
+}
+
+/** The message and stack of anything thrown, without credentials, and cut to a size that can always be stored. */
 export function describeError(thrown: unknown): { error: string; stack: string | undefined } {
   try {
     return readError(thrown);
@@ -105,7 +123,7 @@ function readError(thrown: unknown): { error: string; stack: string | undefined 
     thrown === null || typeof thrown !== 'object' || typeof thrown.toString === 'function';
   const error = typeof message === 'string' ? message : printable ? String(thrown) : unprintable;
   return {
-    error: error.slice(0, 4_000),
-    stack: typeof stack === 'string' ? stack.slice(0, 8_000) : undefined,
+    error: withoutCredentials(error).slice(0, 4_000),
+    stack: typeof stack === 'string' ? withoutCredentials(stack).slice(0, 8_000) : undefined,
   };
 }
