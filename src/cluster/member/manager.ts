@@ -387,11 +387,12 @@ export class Manager implements MemberManager {
     // After a pause, read the messages that arrived meanwhile before treating any member as silent.
     if (blockedMs > 0) this.#trustsSilenceAtMs = member.nowMs() + calmMs / 2;
     if (member.nowMs() >= this.#trustsSilenceAtMs) bucket?.keeper.check();
+    member.contact.step(blockedMs, this.#init.settings.failAfterMs);
     member.search.step();
     this.#coordinator = member.coordinates
       ? (this.#coordinator ?? this.#newCoordinator())
       : undefined;
-    const isBusy = !member.isFrozen && this.#coordinator?.step(blockedMs) === true;
+    const isBusy = !member.isFrozen && this.#coordinator?.step() === true;
     const view = this.#coordinator?.view;
     bucket?.step(view);
     if (!this.#init.mustStay) this.disk.step(view, this.diskFault !== undefined);

@@ -19,6 +19,7 @@ import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { decodeMessage, encodeRequest, type RolesRequest } from '../messages.ts';
 import type { Endpoint, RecordedMember } from '../record/record.ts';
 import type { PartnerView } from '../record/takeover.ts';
+import { Contact } from './contact.ts';
 import { LeaderSearch } from './leader-search.ts';
 import { areGroupsDown, OwnState, readBarrier } from './own-state.ts';
 
@@ -30,6 +31,7 @@ export class MemberControl {
   readonly stopped = new CancelController();
   readonly own: OwnState;
   readonly search: LeaderSearch;
+  readonly contact: Contact;
   readonly #member: Member;
   readonly #engine: Engine;
 
@@ -41,6 +43,16 @@ export class MemberControl {
     this.logger = member.logger;
     this.own = new OwnState(member);
     this.search = new LeaderSearch(member);
+    this.contact = new Contact({
+      nowMs: () => this.nowMs(),
+      voters: () =>
+        this.voters.map((id) =>
+          // After a takeover, this member responds for the other voter.
+          id === this.id || this.#engine.messages.standIn.replaces(id)
+            ? { silentMs: 0, isUp: true }
+            : { silentMs: this.silentMs(id), isUp: this.isUp(id) },
+        ),
+    });
   }
 
   get entry(): RecordedMember {

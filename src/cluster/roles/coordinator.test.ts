@@ -38,7 +38,7 @@ async function coordinating(
   /** Resolves to whether the roles were in flux at the last step. */
   const steps = async (count = 8) => {
     let isBusy = false;
-    for (let left = count; left > 0; left--, await rig.pass()) isBusy = coordinator.step(0);
+    for (let left = count; left > 0; left--, await rig.pass()) isBusy = coordinator.step();
     return isBusy;
   };
   return { coordinator, host, steps, ask: () => coordinator.answer({ type: 'ask', id: 'q' }) };
@@ -269,8 +269,20 @@ test('polls quickly for a second while a member joins, and discounts its own pau
   await rig.pass(1_000);
   expect(await steps()).toBe(false);
   rig.pausedMs = 5_000;
-  coordinator.step(5_000);
+  fake.control.contact.step(5_000, 3_000);
+  coordinator.step();
   expect(coordinator.view.members[1]!.state).toBe('ready');
+});
+
+test('a voter that responds again while the quorum is confirmed keeps its vote', async (rig) => {
+  const fake = trio(rig);
+  const { steps } = await coordinating(rig, fake, {});
+  await steps();
+  Object.assign(fake, { down: [3], silentMs: 1_000 });
+  fake.barrier.mockImplementation(async () => void Object.assign(fake, { down: [], silentMs: 0 }));
+  await steps();
+  expect(fake.proposals).toEqual([]);
+  expect(rig.lines.join()).toContain('could not change the roles yet');
 });
 
 test('is the last once the others have had time to learn of their removal', async (rig) => {

@@ -110,12 +110,11 @@ export class Coordinator {
   }
 
   /** Polls the members and starts the next change. Returns whether the roles are in flux. */
-  step(blockedMs: number): boolean {
+  step(): boolean {
     const { member } = this.#host;
     const { roles, members } = member.system;
     const revision = roles?.revision ?? 0;
     if (this.#proof.revision !== revision) this.#proof = { revision, groups: new Set() };
-    if (blockedMs > 0) this.#watch.excuse(blockedMs);
     const isSettled = this.#settled === revision;
     this.#watch.poll(isSettled ? undefined : revision, isSettled && this.#isCalm);
     this.#applicants.expire(
@@ -346,6 +345,7 @@ export class Coordinator {
     // the surviving one of two voters from taking over.
     const pings = evicted === undefined ? heirs(members, voters) : [];
     await Promise.all([member.confirmQuorum(), ...pings.map(({ id }) => this.#watch.reach(id))]);
+    if (evicted === undefined) this.#checkStillSilent(members);
     if (release !== undefined) await this.#release(release, view);
     await member.propose({
       type: 'assign-voters',
@@ -356,6 +356,15 @@ export class Coordinator {
       ...(evicted !== undefined && { evicted }),
     });
     if (evicted === undefined) this.#logAssignment(members, voters);
+  }
+
+  /** The quorum may have returned only now, and with it a voter that the plan took for dead. */
+  #checkStillSilent(planned: readonly Watched[]): void {
+    const silent = planned.filter(({ isVoter, state }) => isVoter && state === 'silent');
+    const back = this.#watched.find(
+      ({ id, state }) => state !== 'silent' && silent.some((each) => each.id === id),
+    );
+    if (back) throw new QuorateError('unsafe-change', `the voter ${back.name} responds again`);
   }
 
   /** @throws QuorateError `unsafe-change` unless the record now permits the change */

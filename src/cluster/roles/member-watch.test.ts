@@ -15,7 +15,7 @@ const ready = {
 
 /** Member 1 watches member 2. Member 3 is a permanent learner. */
 function watching(response: object | Error = ready) {
-  const peer = { nowMs: 1_000, isUp: true, silentMs: 0, response };
+  const peer = { nowMs: 1_000, isUp: true, silentMs: 0, excusedMs: 0, response };
   const call = vi.fn(async () => {
     if (peer.response instanceof Error) throw peer.response;
     return peer.response;
@@ -30,6 +30,7 @@ function watching(response: object | Error = ready) {
     nowMs: () => peer.nowMs,
     isUp: (id: number) => id === 2 && peer.isUp,
     silentMs: () => peer.silentMs,
+    contact: { excusedMs: () => peer.excusedMs },
   };
   const confirmed = vi.fn();
   const watch = new MemberWatch({
@@ -95,15 +96,24 @@ test('one poll at a time asks each connected member, and passes on what it confi
   expect(watch.members([]).map(({ id }) => id)).toEqual([1, 2]);
 });
 
-test('a member is silent after failAfterMs, less the time in which this process was blocked', async () => {
+test('a member is silent after failAfterMs, less the time in which this one was out of contact', async () => {
   const { watch, peer, poll, seen } = watching(new QuorateError('timeout', 'no response'));
   await poll();
   peer.nowMs += 3_000;
   expect([seen().state, watch.members([1])[0]!.state]).toEqual(['silent', 'ready']);
-  watch.excuse(1);
+  peer.excusedMs = 1;
   expect(seen()).toMatchObject({ state: 'ready', silentMs: 2_999, isUnmanaged: false });
-  watch.excuse(10_000);
-  expect(seen().silentMs).toBe(0);
+});
+
+test.each([
+  [500, 2_000],
+  [5_000, 8_000],
+])('after an outage of %i ms, a member has until %i ms to reconnect', (excusedMs, silentMs) => {
+  const { peer, seen } = watching();
+  Object.assign(peer, { isUp: false, excusedMs, silentMs: silentMs - 1 });
+  expect(seen().state).toBe('ready');
+  peer.silentMs++;
+  expect(seen().state).toBe('silent');
 });
 
 test('a disconnected member is silent after a third of that, unless it has never connected', async () => {

@@ -15,6 +15,7 @@ export interface Watched extends MemberView {
   readonly report: Report | undefined;
   /** When the request for that report was sent. */
   readonly requestedMs: number;
+  /** Without the time in which this member was paused or had no quorum. */
   readonly silentMs: number;
   /** How long this coordinator has known it. */
   readonly knownMs: number;
@@ -102,13 +103,6 @@ export class MemberWatch {
     this.#entry(id).respondedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
-  excuse(blockedMs: number): void {
-    const nowMs = this.#init.member.nowMs();
-    for (const entry of this.#entries.values())
-      entry.respondedMs = Math.min(nowMs, entry.respondedMs + blockedMs);
-  }
-
   /** Permanent learners are left out: an operator manages them. */
   members(voters: readonly MemberId[]): Watched[] {
     const { member, failAfterMs, isJoining } = this.#init;
@@ -116,8 +110,9 @@ export class MemberWatch {
     return managed.map(({ id, name, address }) => {
       const { sinceMs, report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
       const isVoter = voters.includes(id);
-      const silentMs = id === member.id ? 0 : member.nowMs() - respondedMs;
-      const isOffline = !member.isUp(id) && member.silentMs(id) >= failAfterMs / 3;
+      const sinceResponseMs = member.nowMs() - respondedMs - member.contact.excusedMs(respondedMs);
+      const silentMs = id === member.id ? 0 : sinceResponseMs;
+      const isOffline = this.#isOffline(id);
       // A member that is joining may never have connected. One that died before this coordinator's time is not joining.
       const isDisconnected = isOffline && (isVoter || report !== undefined || !isJoining(name));
       const isSilent = isDisconnected || silentMs >= failAfterMs;
@@ -139,6 +134,15 @@ export class MemberWatch {
         isUnmanaged: isUnmanaged && !isSilent,
       };
     });
+  }
+
+  #isOffline(id: MemberId): boolean {
+    const { member, failAfterMs } = this.#init;
+    if (member.isUp(id)) return false;
+    const silentMs = member.silentMs(id);
+    const excusedMs = member.contact.excusedMs(member.nowMs() - silentMs);
+    // Backoffs double, so reconnecting after an outage can take as long again.
+    return silentMs - excusedMs >= Math.min(failAfterMs, failAfterMs / 3 + excusedMs);
   }
 
   #entry(id: MemberId): Entry {
