@@ -2,6 +2,7 @@ import { expect, vi } from 'vitest';
 import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { fails } from '../../../test/cluster/unit/patterns.ts';
 import { down, type Rig, test } from '../../../test/cluster/unit/rig.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Archiver } from '../../member/archive/archiver.ts';
 import { decodeRequest, type FlushProgress, type FlushRequest } from '../messages.ts';
@@ -93,4 +94,41 @@ test('a member that has stepped in logs that it cannot ask the coordinator, and 
   const ask = () => Promise.reject(new Error('no leader'));
   expect(await flusher.route({ type: 'flush', ticket }, ask, { isHealthy: true })).toEqual({});
   expect(rig.lines.join()).toContain('debug: could not ask the coordinator for an upload');
+});
+
+test('a request follows the new coordinator at once, and reports no failure', async (rig) => {
+  const { flusher, flush, fake } = flushing(rig);
+  flush.mockImplementation(async () => {
+    vi.spyOn(fake.control, 'leads', 'get').mockReturnValue(false);
+    throw new QuorateError('aborted', 'the backup was stopped');
+  });
+  const ask = vi.fn(async () => ({}));
+  const send = async (bytes: Uint8Array) => {
+    const request = decodeRequest(bytes.subarray(1)) as FlushRequest;
+    return encodeJson(await flusher.route(request, ask, { isHealthy: true }));
+  };
+  expect(await requestFlush(send, rig.stop)).toBe(true);
+  expect([flush.mock.calls.length, ask.mock.calls.length]).toEqual([1, 1]);
+});
+
+test('neither a stopped run nor an earlier failure makes a slow run look as if it failed', async (rig) => {
+  const { flusher, flush } = flushing(rig);
+  flush.mockImplementation(() => rig.pass(2_000).then(() => []));
+  flush.mockRejectedValueOnce(new Error('down'));
+  const { ticket, failure } = await flusher.answer(undefined);
+  expect([failure, (await flusher.answer(ticket)).failure]).toEqual(['down', undefined]);
+  await rig.pass(2_000);
+  flush.mockRejectedValueOnce(new QuorateError('aborted', 'the backup was stopped'));
+  expect(await flusher.answer(undefined)).toEqual({ ticket: expect.any(String) });
+});
+
+test("a member's own failure does not end a request that the coordinator is working on", async (rig) => {
+  const { flusher, flush, fake } = flushing(rig);
+  flush.mockRejectedValue(new Error('down'));
+  const { ticket } = await flusher.answer(undefined);
+  vi.spyOn(fake.control, 'leads', 'get').mockReturnValue(false);
+  const beside = (theirs: FlushProgress) =>
+    flusher.route({ type: 'flush', ticket }, async () => theirs, { isHealthy: true });
+  expect((await beside({ ticket: 't' })).failure).toBeUndefined();
+  expect((await beside({ ticket: 't', failure: 'too' })).failure).toBe('down');
 });

@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type { Archiver } from '../../member/archive/archiver.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
@@ -25,6 +26,8 @@ const sharedRunEveryMs = 500;
 const sharedRunBurst = 100_000;
 /** Joins this member's ticket and the coordinator's. */
 const ticketSeparator = ' ';
+/** No member has issued it, so the repeated request goes to the coordinator. */
+const foreignTicket = '-';
 
 type AskCoordinator = (ticket: string | undefined) => Promise<FlushProgress>;
 
@@ -40,7 +43,7 @@ export class Flusher {
   #completed = 0;
   /** Fires when the run in progress ends. */
   #running: CancelController | undefined;
-  #failure: unknown;
+  #failure: { readonly error: unknown; readonly atMs: number } | undefined;
 
   constructor(
     ports: Pick<Ports, 'clock' | 'random'>,
@@ -76,11 +79,17 @@ export class Flusher {
     const next = this.#started + 1;
     const [own] = ticket?.split(ticketSeparator) ?? [];
     const needed = this.hasIssued(own) ? Number(own!.slice(this.#prefix.length)) : next;
-    const untilMs = member.nowMs() + responseMsMax;
+    const sinceMs = member.nowMs();
+    const untilMs = sinceMs + responseMsMax;
+    const hasLed = member.leads;
     while (!(this.#completed >= needed)) {
       if (member.stopped.aborted) throw member.stopped.reason;
+      // Another run here would only compete with the new coordinator's.
+      if (hasLed && !member.leads) return { ticket: foreignTicket };
       if (member.nowMs() >= untilMs) {
-        const failure = this.#archiver()?.failure ?? this.#failure;
+        // A failure makes callers start again and members step in, so an old one is not reported.
+        const recent = this.#failure && this.#failure.atMs >= sinceMs ? this.#failure : undefined;
+        const failure = this.#archiver()?.failure ?? recent?.error;
         return { ticket: this.#prefix + needed, failure: failure ? messageOf(failure) : undefined };
       }
       const dueMs = canWait
@@ -113,7 +122,10 @@ export class Flusher {
     const hasUploaded = theirs !== undefined && theirs.ticket === undefined && !theirs.lacksBucket;
     if (hasUploaded) return {};
     const other = theirs?.ticket ?? known;
-    return other === undefined ? own : { ...own, ticket: own.ticket + ticketSeparator + other };
+    if (other === undefined) return own;
+    const isAdvancing = theirs?.ticket !== undefined && theirs.failure === undefined;
+    const failure = isAdvancing ? undefined : own.failure;
+    return { ticket: own.ticket + ticketSeparator + other, failure };
   }
 
   #start(takesToken: boolean | undefined): CancelController {
@@ -140,7 +152,8 @@ export class Flusher {
       this.#completed = number;
       this.#failure = undefined;
     } catch (error) {
-      this.#failure = error;
+      // The upload is stopped when the coordinator or the key changes, which says nothing about the bucket.
+      if (!hasCode(error, 'aborted')) this.#failure = { error, atMs: this.#member.nowMs() };
       await sleep(clock, retryMs, [stopped]);
     }
   }

@@ -72,7 +72,7 @@ test('assigns the first voters, and names two in the record', async (rig) => {
       clients: 0,
       failuresTolerated: 1,
       backupAgeMs: 0,
-      release: '0.9',
+      release: '0.10',
       epoch: 1,
       recoveries: 0,
     },
@@ -152,7 +152,7 @@ test('reports each role, and offers only the ready members and itself', async (r
   ]);
   expect(status).toMatchObject({
     failuresTolerated: 0,
-    release: '0.9',
+    release: '0.10',
     leaseMs: 900,
     lastRecovery: loss,
     recoveries: 2,
@@ -183,7 +183,7 @@ cases<[(fake: FakeMember) => unknown, number[]]>(
       roles: expect.anything(),
       clients: 0,
       failuresTolerated: 0,
-      release: '0.9',
+      release: '0.10',
     });
     await steps();
     expect(ask().status!.failuresTolerated).toBe(1);
