@@ -62,9 +62,30 @@ describe('leave()', () => {
     expect(sim.warnings).toContainEqual(expect.stringMatching(/^b: leaving with.*"m\/k"/));
   });
 
-  test.each(['leave', 'close'] as const)('a write after %s() warns', async (stop) => {
+  test.each(['leave', 'close'] as const)(
+    'once %s() is done, writes throw and loops end',
+    async (stop) => {
+      const { sim, b } = await cluster(2);
+      const value = b.gossip.value('v');
+      b.map.set('k', 1);
+      await sim.settle(b.gossip[stop]());
+      const writes = [
+        () => b.map.set('k', 2),
+        () => b.map.delete('k'),
+        () => b.map.delete('absent'),
+        () => value.set(1),
+        () => value.delete(),
+      ];
+      for (const write of writes)
+        expect(write).toThrow(expect.objectContaining({ code: 'gossip-stopped' }));
+      expect(b.map.get('k')).toBe(1);
+      for (const each of [b.map, value]) expect(await Array.fromAsync(each.changes())).toEqual([]);
+    },
+  );
+
+  test('a write during leave() warns', async () => {
     const { sim, b } = await cluster(2);
-    const stopping = b.gossip[stop]();
+    const stopping = b.gossip.leave();
     b.map.set('late', 1);
     await sim.settle(stopping);
     expect(sim.warnings).toEqual([expect.stringMatching(/written after leave.*"m\/late"/)]);

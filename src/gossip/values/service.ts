@@ -129,8 +129,7 @@ export class ValuesService {
     this.#scheduleReap(replica);
     const write = (key: EntryKey, value: Uint8Array | undefined): void => {
       replica.write(key, value);
-      const isLate = this.#closed || replica.standing === 'leaving';
-      if (isLate) this.#warnAboutLateWrite(key);
+      if (replica.standing === 'leaving') this.#warnAboutLateWrite(key);
     };
     return new SharedValues({ table: replica.table, write }, this.#options.valueBytesMax);
   }
@@ -140,8 +139,7 @@ export class ValuesService {
     const count = ++this.#lateWrites;
     const hasDoubled = Number.isInteger(Math.log2(count));
     if (count > loggedKeysMax && !hasDoubled) return;
-    const message =
-      'a shared value was written after leave() or close(), so other members may never get it';
+    const message = 'a shared value was written after leave(), so other members may never get it';
     this.#warnAbout(message, [key], { count });
   }
 

@@ -35,12 +35,13 @@ export interface SharedValue<T> {
   get(): T | undefined;
   /**
    * Writes the value locally and gossips it. Throws `gossip-value-too-large`, `gossip-values-full`,
-   * or `malformed-message` if it cannot be encoded (functions, class instances, cycles).
+   * `malformed-message` if it cannot be encoded (functions, class instances, cycles), or
+   * `gossip-stopped` once the agent has stopped.
    */
   set(value: T): void;
-  /** Deletes the value locally and gossips the deletion. Does nothing if it is unset. */
+  /** Deletes the value locally and gossips the deletion. Does nothing if it is unset. Throws `gossip-stopped`. */
   delete(): void;
-  /** Yields future changes, both local and remote. */
+  /** Yields future changes, both local and remote, until the agent stops. */
   changes(options?: ChangesOptions): AsyncIterableIterator<ValueChange<T>>;
 }
 
@@ -53,13 +54,13 @@ export interface SharedMap<T> {
   readonly size: number;
   /** Writes one key; the same errors as {@link SharedValue.set}. Keys have 1 … 256 bytes. */
   set(key: string, value: T): void;
-  /** Deletes one key. Returns whether it existed here. */
+  /** Deletes one key. Returns whether it existed here. Throws `gossip-stopped`. */
   delete(key: string): boolean;
   keys(): IterableIterator<string>;
   /** Iterates over the local entries, in no particular order. */
   entries(): IterableIterator<[string, T]>;
   [Symbol.iterator](): IterableIterator<[string, T]>;
-  /** Yields future changes, both local and remote. */
+  /** Yields future changes, both local and remote, until the agent stops. */
   changes(options?: ChangesOptions): AsyncIterableIterator<ValueChange<T>>;
 }
 
@@ -81,6 +82,7 @@ export class SharedValues {
   readonly #valueBytesMax: number;
   readonly #readers = new Map<string, Set<(entry: Entry) => void>>();
   readonly #open = new Set<() => void>();
+  #isClosed = false;
 
   constructor(backend: ValuesBackend, valueBytesMax: number) {
     this.#backend = backend;
@@ -128,9 +130,16 @@ export class SharedValues {
     for (const read of this.#readers.get(entry.collection) ?? []) read(entry);
   }
 
-  /** Ends all iterations. */
+  /** Ends all iterations, also later ones, and rejects writes. The last values stay readable. */
   close(): void {
+    this.#isClosed = true;
     for (const end of [...this.#open]) end();
+  }
+
+  #checkOpen(): void {
+    if (!this.#isClosed) return;
+    const text = 'the gossip agent has stopped, so no other member would get this write';
+    throw new QuorateError('gossip-stopped', text);
   }
 
   #get<T>(collection: string, key: string): T | undefined {
@@ -138,6 +147,7 @@ export class SharedValues {
   }
 
   #set(collection: string, key: string, value: unknown): void {
+    this.#checkOpen();
     const bytes = encodeValue(value);
     if (bytes.length > this.#valueBytesMax) {
       throw new QuorateError(
@@ -150,6 +160,7 @@ export class SharedValues {
   }
 
   #delete(collection: string, key: string): boolean {
+    this.#checkOpen();
     if (this.#backend.table.get({ collection, key })?.value === undefined) return false;
     this.#backend.write({ collection, key }, undefined);
     return true;
@@ -186,6 +197,7 @@ export class SharedValues {
     if (options.signal?.aborted) return queue;
     readers.add(read);
     this.#open.add(end);
+    if (this.#isClosed) end();
     return queue;
   }
 }
