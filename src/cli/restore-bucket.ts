@@ -1,6 +1,6 @@
 /** `quorate restore --bucket`: recovers a self-managing cluster that has lost a majority of its disks. */
 import { wrongValue } from '../base/known-options.ts';
-import { type ClusterRestore, restoreCluster } from '../cluster.ts';
+import { type BucketOptions, type ClusterRestore, restoreCluster } from '../cluster.ts';
 import { QuorateError } from '../index.ts';
 import { accessKinds, accessOf, accessUsage, keyKinds, keysOf, keyUsage } from './access-flags.ts';
 import { type ParsedFlags, parseFlags } from './flags.ts';
@@ -9,6 +9,7 @@ export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recove
 
   --bucket URL           the replicas' cluster.bucket: s3://, gs://, azblob:// or a path; credentials come from the environment or the application's SDK
   --s3-endpoint URL, --s3-region NAME, --s3-style path|host   override those settings for --bucket
+  --s3-encryption KIND, --s3-kms-key-id KEY   the encryption headers of uploads, also for --into
   --yes                  restore; without it, the command only says what would be lost
   --at TIME              restore the backup as of an ISO 8601 time with a zone, such as 2026-12-24T18:00:00Z
   --data DIR             restore from a stopped replica's directory
@@ -32,6 +33,8 @@ const kinds = {
   's3-endpoint': 'text',
   's3-region': 'text',
   's3-style': 'text',
+  's3-encryption': 'text',
+  's3-kms-key-id': 'text',
   yes: 'switch',
   at: 'text',
   data: 'text',
@@ -53,12 +56,17 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
   const at = flags.at === undefined ? undefined : timeOf(flags.at);
   if (at !== undefined && at.getTime() > Date.now())
     console.error(`Warning: --at ${at.toISOString()} is in the future, so it undoes no write.`);
+  const encryption = {
+    serverSideEncryption: flags['s3-encryption'] as BucketOptions['serverSideEncryption'],
+    kmsKeyId: flags['s3-kms-key-id'],
+  };
   const outcome = await restoreCluster({
-    bucket: bucketOf(flags.bucket, flags),
+    // A copy only reads its source, which may be of another kind.
+    bucket: bucketAt(flags.bucket, { ...locationOf(flags), ...(into === undefined && encryption) }),
     ...(await accessOf(flags)),
     ...(await keysOf(flags)),
     ...(at === undefined ? {} : { at }),
-    ...(into === undefined ? {} : { into }),
+    ...(into === undefined ? {} : { into: bucketAt(into, encryption) }),
     ...(flags.data === undefined ? {} : { dataDir: flags.data }),
     force: flags.force,
     dryRun: !isConfirmed,
@@ -71,14 +79,16 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
   return isNeeded && !restored ? 2 : 0;
 }
 
-function bucketOf(url: string, flags: ParsedFlags<typeof kinds>['flags']) {
+function bucketAt(url: string, settings: Omit<BucketOptions, 'url'>): string | BucketOptions {
+  const given = Object.entries(settings).filter(([, value]) => value !== undefined);
+  return given.length === 0 ? url : { url, ...Object.fromEntries(given) };
+}
+
+function locationOf(flags: ParsedFlags<typeof kinds>['flags']) {
   const { 's3-endpoint': endpoint, 's3-region': region, 's3-style': style } = flags;
   if (style !== undefined && style !== 'path' && style !== 'host')
     throw wrongValue('--s3-style', style, 'path or host');
-  const forcePathStyle = style && style === 'path';
-  return (endpoint ?? region ?? style) === undefined
-    ? url
-    : { url, endpoint, region, forcePathStyle };
+  return { endpoint, region, forcePathStyle: style && style === 'path' };
 }
 
 /** Parses `--at`. A zone is required, or the result would depend on the machine's time zone. */

@@ -58,6 +58,8 @@ const bucketOptionNames: NamesOf<BucketOptions> = {
   endpoint: 'text',
   region: 'text',
   forcePathStyle: 'boolean',
+  serverSideEncryption: 'text',
+  kmsKeyId: 'text',
   // An SDK's credentials have more fields.
   credentials: true,
   client: 'object',
@@ -90,6 +92,13 @@ export interface BucketOptions {
    * `AWS_S3_FORCE_PATH_STYLE`, or else true for a custom `endpoint`. Ignored for an IP address.
    */
   readonly forcePathStyle?: boolean | undefined;
+  /**
+   * The header `x-amz-server-side-encryption` of every upload, for a bucket whose policy demands it.
+   * Default: `aws:kms` with `kmsKeyId`, and otherwise none.
+   */
+  readonly serverSideEncryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse' | undefined;
+  /** The KMS key that encrypts every upload, as the bucket's policy names it. Default: none. */
+  readonly kmsKeyId?: string | undefined;
   /**
    * A function is called for every request, so it should cache. While the main thread is blocked,
    * its last result is used until that result's `expiration`, if any. Default: `AWS_ACCESS_KEY_ID`,

@@ -17,6 +17,7 @@ const commandRetries = {
   withinMs: 2.5 * requestMsMax,
 };
 const probeKeysMax = 16;
+const racers = 4;
 const cleanupMsMax = 1_000;
 const secretKey = 'secret';
 
@@ -88,6 +89,37 @@ export class BucketAccess {
       throw new QuorateError('bucket-rejected', text);
     }
     this.#isProbed = true;
+  }
+
+  /**
+   * Races conditional writes before a store is founded. Some stores check a condition and write in two
+   * steps. Passing proves little, so record-keeper.ts also stops a new store that loses its record.
+   * @throws QuorateError `bucket-rejected` if two of them succeed
+   */
+  async race(signal?: CancelSignal): Promise<void> {
+    if (await this.#withProbe(signal, (id) => this.#hasOneWinner(probeKey(id), signal))) return;
+    const text = `the bucket ${this.opened.location} accepted two simultaneous conditional writes of one object, so two replicas could each found a store: upgrade its server, or use a store whose conditional writes are atomic`;
+    throw new QuorateError('bucket-rejected', text);
+  }
+
+  /** Races to create the object, and then to replace it. */
+  async #hasOneWinner(key: string, signal: CancelSignal | undefined): Promise<boolean> {
+    let expected: string | undefined;
+    for (const round of [0, 1]) {
+      // All contents differ, because a version may be a hash of the content.
+      const writes = Array.from({ length: racers }, (_, racer) =>
+        this.#attempt(signal, (bucket, options) =>
+          bucket.swap(key, Uint8Array.of(round, racer), expected, options),
+        ),
+      );
+      // A sound store may throttle such writes, or report a conflict, so an error counts as a loss.
+      const versions = (await Promise.allSettled(writes)).flatMap((each) =>
+        each.status === 'fulfilled' ? (each.value ?? []) : [],
+      );
+      if (versions.length !== 1) return versions.length === 0;
+      [expected] = versions;
+    }
+    return true;
   }
 
   /** Writes an object for another process to look for while `look` runs. */

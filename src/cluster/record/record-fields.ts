@@ -45,6 +45,7 @@ const hasShape = fields({
   lease: optional(fields({ durationMs: finite, sessionTtlMs: finite, renewals: finite })),
   loss: optional(fields({ atMs: finite, keptUntilMs: finite })),
   clockOffsetMs: optional(finite),
+  foundedAtMs: optional(finite),
   recoveries: optional(count),
   replacedClusters: optional(listOf(count)),
   pair: optional(listOf(finite)),

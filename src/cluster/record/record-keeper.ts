@@ -55,6 +55,8 @@ const retryMs = 500;
 const relayedMsMax = 2_000;
 /** A smaller change of the clock offset is not worth a write. */
 const driftMsMin = 1_000;
+/** A rival founder's write arrives within this time, in a bucket whose conditions are not atomic. */
+const foundingMs = 60_000;
 
 export class RecordKeeper {
   readonly records: RecordRepository;
@@ -75,6 +77,8 @@ export class RecordKeeper {
   #partner: MemberId | undefined;
   #hadLeader = false;
   #isDeleting = false;
+  /** The end of the store's first minute, until the record has been found intact after it. */
+  #founding: 'unknown' | { readonly untilMs: number } | 'over' = 'unknown';
 
   constructor(init: KeeperInit) {
     this.#member = init.member;
@@ -114,6 +118,7 @@ export class RecordKeeper {
   /** Runs until the member stops. */
   start(): void {
     this.#isStarted = true;
+    this.#noteFounding(this.record);
     void this.#run();
   }
 
@@ -202,8 +207,22 @@ export class RecordKeeper {
         if (!stopped.aborted)
           this.#outage.waiting(`cannot use the cluster's record: ${messageOf(error)}`);
       }
-      await this.#pacer.wait(waitMs);
+      const leftMs =
+        typeof this.#founding === 'object' ? this.#founding.untilMs - member.nowMs() : 0;
+      await this.#pacer.wait(leftMs > 0 ? Math.min(waitMs, leftMs) : waitMs);
     }
+  }
+
+  /** Call it with a record of this cluster that has just been read. */
+  #noteFounding(record: ClusterRecord | undefined): void {
+    if (record === undefined || this.#founding === 'over') return;
+    const nowMs = this.#member.nowMs();
+    if (this.#founding === 'unknown') {
+      // The founder's clock may be ahead of this one.
+      const ageMs = Math.max(0, this.#member.wallMs() - (record.foundedAtMs ?? -Infinity));
+      this.#founding = { untilMs: nowMs + foundingMs - ageMs };
+    }
+    if (nowMs >= this.#founding.untilMs) this.#founding = 'over';
   }
 
   async #retryOwnBucket(): Promise<void> {
@@ -226,6 +245,7 @@ export class RecordKeeper {
     });
     if (stopped.aborted || record === undefined) return;
     if (!isRunning(record, clusterId)) return this.#yieldTo(record);
+    this.#noteFounding(record);
     this.#init.onRecord(record);
     this.#standIn();
     void this.#deleteExpired(record);
@@ -296,6 +316,11 @@ export class RecordKeeper {
     if (record.storeId === this.storeId) {
       const text = `the cluster of this member has been replaced in epoch ${record.epoch}`;
       return this.#member.stop(new QuorateError('removed-member', text));
+    }
+    if (typeof this.#founding === 'object') {
+      const text = `another store has taken the bucket ${location} within a minute of this one's founding, so this replica has stopped. Its data was kept. Check that the bucket's conditional writes are atomic, and that each store has its own prefix. To join the other store, use an empty directory`;
+      const details = { setting: 'cluster.bucket' };
+      return this.#member.stop(new QuorateError('wrong-cluster', text, { details }));
     }
     const error = foreignRecordError(location);
     // A member that has been serving only logs the error: running without a backup beats stopping.

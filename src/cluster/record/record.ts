@@ -84,6 +84,8 @@ export interface ClusterRecord extends UpgradeFields {
    * takeover and restore.
    */
   readonly epoch: number;
+  /** When the store was founded, in Unix milliseconds. Only for its first minute does that matter. */
+  readonly foundedAtMs?: number | undefined;
   /** The Raft cluster of this epoch; 0 after an operator's restore, until a replica starts one. */
   readonly clusterId: number;
   /** While `sealed`, no cluster accepts writes, and any replica may restore the backup. */

@@ -148,6 +148,7 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
   const keys = await uploadKeys(init, record, false);
   const apply = async (): Promise<void> => {
     await access.probe();
+    await access.race();
     const archive = access.archive(name + access.randomId(), keys);
     await uploaded(archive, () => writeSnapshot(archive, state.source.read()));
     const isUpgraded = init.atMs === undefined ? record.isUpgraded : undefined;

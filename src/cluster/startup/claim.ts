@@ -39,7 +39,7 @@ export function foundEmptyCluster(ports: Ports, name: string): Promise<void> {
   return foundRestoredMember(ports, name, { state });
 }
 
-/** @throws QuorateError `backup-damaged` if the bucket has a backup but no record */
+/** @throws QuorateError `backup-damaged` if the bucket has a backup but no record, `bucket-rejected` */
 export async function prepareBootstrap(host: ClaimHost, name: string): Promise<void> {
   const { ports, directory, records, stop } = host;
   const { access } = records;
@@ -52,6 +52,7 @@ export async function prepareBootstrap(host: ClaimHost, name: string): Promise<v
     const text = `the bucket ${access.opened.location} has a backup but no cluster.json: put that object back, or ${runRestore(access.opened)}`;
     throw new QuorateError('backup-damaged', text);
   }
+  await access.race(stop);
   await directory.discard(undefined);
   await foundEmptyCluster(ports, name);
   await directory.mark({ storeId: access.randomId(), claimsAfter: 0, lacksBackup: true });

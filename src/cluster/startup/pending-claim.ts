@@ -89,7 +89,8 @@ export class PendingClaim {
       if (this.state === 'won' || this.state === 'lost') return;
       this.state = 'in-doubt';
       const record = await lease.renewWith(view, (found) => {
-        const upgraded = found && { ...found, isUpgraded: true };
+        const founding = claim.claimsAfter === 0 && { foundedAtMs: Math.floor(member.wallMs()) };
+        const upgraded = found && { ...found, ...founding, isUpgraded: true };
         const next = confirmed(upgraded, claim, { holder: member.entry, archive: this.archive });
         return (isAlone && named(next, { clusterId: claim.clusterId, revision }, voters)) || next;
       });

@@ -172,12 +172,17 @@ export class S3Bucket implements Bucket {
       this.#isS3 ||= code !== '';
       this.#isMinio ||= response.headers.server === 'MinIO';
       this.#hasSucceeded ||= response.status < 300 || code === 'NoSuchKey';
-      const unexpected = () => this.#errorOf(failed, response, Object.values(credentials));
+      const sent = { secrets: Object.values(credentials), isUpload: request.method === 'PUT' };
+      const unexpected = () => this.#errorOf(failed, response, sent);
       return { ...response, code, unexpected };
     });
   }
 
-  #errorOf(failed: string, response: HttpResponse, secrets: readonly unknown[]): QuorateError {
+  #errorOf(
+    failed: string,
+    response: HttpResponse,
+    { secrets, isUpload }: { readonly secrets: readonly unknown[]; readonly isUpload: boolean },
+  ): QuorateError {
     const { status } = response;
     const error = parseError(response);
     const isForeign = error.code === '';
@@ -191,7 +196,7 @@ export class S3Bucket implements Bucket {
       .replace(/[.: ]+$/, '');
     const mayPass = isTransient(status, error) || (isForeign && this.#isS3 && status !== 501);
     const advice =
-      adviceFor(status, error, this.#settings.region) ||
+      adviceFor(status, error, { signedRegion: this.#settings.region, isUpload }) ||
       (isForeign && !mayPass ? 'Check that `endpoint` is an S3 API' : '');
     const mayNeedHost = this.#settings.isPathStyleAssumed && !mayPass && !this.#hasSucceeded;
     const hint = mayNeedHost && [400, 403, 404].includes(status) ? `. ${hostStyleAdvice}` : '';

@@ -64,7 +64,13 @@ export class S3Http {
       service: 's3',
       region: this.#settings.region,
       datetime: new Date(Date.now() + this.#skewMs).toISOString().replace(/[:-]|\.\d+/g, ''),
-      headers: { ...request.headers, ...checksum, 'x-amz-content-sha256': hash.toString('hex') },
+      headers: {
+        ...this.#settings.headers,
+        ...(method === 'PUT' && this.#settings.uploadHeaders),
+        ...request.headers,
+        ...checksum,
+        'x-amz-content-sha256': hash.toString('hex'),
+      },
     }).sign();
     // Ask for no compression: a proxy that compresses makes the ETag weak, and `If-Match` then
     // fails.

@@ -66,6 +66,7 @@ const transientCodes: ReadonlySet<string> = new Set([
   'ConditionalRequestConflict',
   'ExpiredToken',
   'IncompleteBody',
+  'KMS.ThrottlingException',
   'OperationAborted',
   'RequestTimeTooSkewed',
   'RequestTimeout',
@@ -80,8 +81,12 @@ export function isTransient(status: number, { code }: S3Error): boolean {
 }
 
 /** What the operator can do about an error, or the empty string. */
-export function adviceFor(status: number, error: S3Error, signedRegion: string): string {
-  const { code, region } = error;
+export function adviceFor(
+  status: number,
+  error: S3Error,
+  { signedRegion, isUpload }: { readonly signedRegion: string; readonly isUpload: boolean },
+): string {
+  const { code, region, message } = error;
   if (region !== undefined && region !== signedRegion && status < 500)
     return `The bucket is in ${region}, not ${signedRegion}: set \`region\` or AWS_REGION`;
   if (status >= 300 && status < 400)
@@ -91,7 +96,12 @@ export function adviceFor(status: number, error: S3Error, signedRegion: string):
   if (code === 'ExpiredToken') return 'Use `client` or a `credentials` function to renew tokens';
   if (status === 501 || code === 'NotImplemented')
     return 'Use a store that supports conditional writes (If-Match and If-None-Match)';
-  if (status === 401 || status === 403)
-    return 'Check the credentials, which need s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket';
-  return '';
+  if (code.startsWith('KMS.') || /\bkms:(Decrypt|GenerateDataKey)/.test(message))
+    return 'Check `kmsKeyId`, and that the credentials have kms:GenerateDataKey and kms:Decrypt for the key';
+  if (status !== 401 && status !== 403) return '';
+  const advice =
+    'Check the credentials, which need s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket';
+  // S3 does not say which condition of a policy has denied a request.
+  if (!isUpload || code !== 'AccessDenied') return advice;
+  return `${advice}. If the bucket's policy demands an encryption header (x-amz-server-side-encryption), set \`serverSideEncryption\` and \`kmsKeyId\` to match it, or in a command --s3-encryption and --s3-kms-key-id`;
 }

@@ -19,11 +19,26 @@ export interface S3Settings {
   /** Empty, or ends in a slash. */
   readonly prefix: string;
   readonly region: string;
+  /** The headers of every request, and the additional ones of an upload. */
+  readonly headers: Headers;
+  readonly uploadHeaders: Headers;
   credentials(): Promise<BucketCredentials>;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
+type Headers = Readonly<Record<string, string>>;
 type ClientConfig = Readonly<Record<string, unknown>>;
+
+const encryptions = ['AES256', 'aws:kms', 'aws:kms:dsse'];
+/** The domains of AWS's partitions, by the start of their regions' names. The others use amazonaws.com. */
+const partitionDomains = [
+  ['cn-', 'amazonaws.com.cn'],
+  ['eusc-', 'amazonaws.eu'],
+  ['us-iso-', 'c2s.ic.gov'],
+  ['us-isob-', 'sc2s.sgov.gov'],
+  ['eu-isoe-', 'cloud.adc-e.uk'],
+  ['us-isof-', 'csp.hci.ic.gov'],
+] as const;
 
 export function invalidBucket(text: string, cause?: unknown): QuorateError {
   return new QuorateError('invalid-config', text, {
@@ -39,9 +54,13 @@ export async function s3Settings(options: BucketOptions, env: Environment): Prom
   const { name, folders } = parseUrl(options.url.trim());
   const config = options.client ? configOf(options.client) : undefined;
   const region = await regionOf(options, config, env);
+  const { flags, ...base } = await baseOf(options, { name, region, config }, env);
+  const encryption = encryptionOf(options);
   return {
     location: `s3://${[name, ...folders].join('/')}`,
-    ...(await baseOf(options, { name, region, config }, env)),
+    ...base,
+    flags: [...flags, ...encryption.flags],
+    uploadHeaders: encryption.uploadHeaders,
     prefix: folders.map((folder) => `${folder}/`).join(''),
     region,
     credentials: credentialsOf(options, config, env),
@@ -107,7 +126,7 @@ async function baseOf(
   options: BucketOptions,
   { name, region, config }: { name: string; region: string; config: ClientConfig | undefined },
   env: Environment,
-): Promise<Pick<S3Settings, 'base' | 'isPathStyleAssumed' | 'flags'>> {
+): Promise<Pick<S3Settings, 'base' | 'isPathStyleAssumed' | 'flags' | 'headers'>> {
   const endpoint = firstText(options.endpoint);
   const ofClient = endpoint === undefined ? await clientEndpoint(config) : undefined;
   const custom = endpoint ?? ofClient ?? firstText(env.AWS_ENDPOINT_URL_S3, env.AWS_ENDPOINT_URL);
@@ -132,7 +151,29 @@ async function baseOf(
     ...(region === ambientRegion(env) ? [] : ['--s3-region', region]),
     ...(isCoded && fitsHost && custom ? ['--s3-style', isPathStyle ? 'path' : 'host'] : []),
   ];
-  return { base, isPathStyleAssumed, flags };
+  // Without it, Tigris may answer from another region's stale copy. It serves under many domains, and
+  // other stores ignore the header.
+  const headers = custom === undefined ? {} : { 'x-tigris-consistent': 'true' };
+  return { base, isPathStyleAssumed, flags, headers };
+}
+
+function encryptionOf(options: BucketOptions): Pick<S3Settings, 'uploadHeaders' | 'flags'> {
+  const keyId = firstText(options.kmsKeyId);
+  const kind = firstText(options.serverSideEncryption) ?? (keyId && 'aws:kms');
+  if (kind === undefined) return { uploadHeaders: {}, flags: [] };
+  if (!encryptions.includes(kind))
+    throw wrongValue('cluster.bucket.serverSideEncryption', kind, encryptions.join(' or '));
+  const uploadHeaders = { 'x-amz-server-side-encryption': kind };
+  const flags = ['--s3-encryption', kind];
+  if (keyId === undefined) return { uploadHeaders, flags };
+  if (/[^!-~]/.test(keyId))
+    throw wrongValue('cluster.bucket.kmsKeyId', keyId, "a KMS key's id, ARN or alias");
+  if (kind === 'AES256')
+    throw invalidBucket("`cluster.bucket.kmsKeyId` needs `serverSideEncryption: 'aws:kms'`");
+  return {
+    uploadHeaders: { ...uploadHeaders, 'x-amz-server-side-encryption-aws-kms-key-id': keyId },
+    flags: [...flags, '--s3-kms-key-id', keyId],
+  };
 }
 
 function pathStyleOption({ forcePathStyle }: BucketOptions): boolean | undefined {
@@ -164,7 +205,9 @@ async function awsEndpoint(region: string, config: ClientConfig | undefined): Pr
     );
   const fips = (await setting(config, 'useFipsEndpoint')) === true ? '-fips' : '';
   const dual = (await setting(config, 'useDualstackEndpoint')) === true ? '.dualstack' : '';
-  return `https://s3${fips}${dual}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+  const [, domain = 'amazonaws.com'] =
+    partitionDomains.find(([start]) => region.startsWith(start)) ?? [];
+  return `https://s3${fips}${dual}.${region}.${domain}`;
 }
 
 function parseEndpoint(endpoint: string): URL {

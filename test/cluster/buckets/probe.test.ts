@@ -16,17 +16,19 @@ function setUp(wrap: (swap: Swap, cluster: ClusterWorld) => Swap = (swap) => swa
     }),
   );
   const probe = () => cluster.run(access.then((each) => each.probe()));
-  return { cluster, probe, objects: cluster.bucket.memory.objects };
+  const race = () => cluster.run(access.then((each) => each.race()));
+  return { cluster, probe, race, objects: cluster.bucket.memory.objects };
 }
 
 test('passes in a store that takes one write a second to a key, and leaves nothing', async () => {
   let writtenMs = -Infinity;
-  const { probe, objects } = setUp((swap, { world }) => async (...request) => {
+  const { probe, race, objects } = setUp((swap, { world }) => async (...request) => {
     if (world.nowMs - writtenMs < 1_000) throw new Error('slow down');
     writtenMs = world.nowMs;
     return swap(...request);
   });
   await probe();
+  await race();
   expect(objects.size).toBe(0);
 });
 
@@ -54,5 +56,26 @@ test('rejects a store that ignores If-Match', async () => {
     return swap(key, bytes, expected && bucket.memory.objects.get(key)?.version);
   });
   await expect(probe()).rejects.toMatchObject({ code: 'bucket-rejected' });
+  expect(objects.size).toBe(0);
+});
+
+test.each(['create', 'replace'])('a race finds a store that can %s in two steps', async (racy) => {
+  const { probe, race, objects } = setUp((swap, cluster) => async (key, bytes, expected) => {
+    const { memory } = cluster.bucket;
+    if ((expected === undefined) !== (racy === 'create')) return swap(key, bytes, expected);
+    if (memory.objects.get(key)?.version !== expected) return undefined;
+    await cluster.sleep(10);
+    return memory.swap(key, bytes, memory.objects.get(key)?.version);
+  });
+  await probe();
+  await expect(race()).rejects.toMatchObject({ code: 'bucket-rejected' });
+  expect(objects.size).toBe(0);
+});
+
+test.each([1, 2, 5, 6])('a race passes if the response to request %i is lost', async (lost) => {
+  const { cluster, race, objects } = setUp();
+  let requests = 0;
+  cluster.bucket.onRequest = () => (++requests === lost ? 'lost' : undefined);
+  await race();
   expect(objects.size).toBe(0);
 });

@@ -60,6 +60,47 @@ it('takes its settings from AWS environment variables, and lists only keys under
   });
 });
 
+it.each([
+  [{}, undefined, undefined],
+  [{ serverSideEncryption: 'AES256' }, 'AES256', undefined],
+  [{ serverSideEncryption: 'aws:kms' }, 'aws:kms', undefined],
+  [{ kmsKeyId: 'alias/shop\n' }, 'aws:kms', 'alias/shop'],
+  [{ serverSideEncryption: 'aws:kms:dsse', kmsKeyId: 'k' }, 'aws:kms:dsse', 'k'],
+] as const)('with %j, only uploads ask for the encryption %s', async (options, kind, key) => {
+  const { mock, bucket, flags } = await open(options);
+  await bucket.put('k', x);
+  await bucket.swap('s', x, undefined);
+  await bucket.get('k');
+  await bucket.list('');
+  await bucket.delete('k');
+  for (const { method, headers } of mock.requests) {
+    const sent = ['', '-aws-kms-key-id'].map(
+      (end) => headers[`x-amz-server-side-encryption${end}`],
+    );
+    expect(sent).toEqual(method === 'PUT' ? [kind, key] : [undefined, undefined]);
+    expect(headers['x-tigris-consistent']).toBe('true');
+  }
+  const expected = [kind && ['--s3-encryption', kind], key && ['--s3-kms-key-id', key]];
+  expect(flags!.slice(4)).toEqual(expected.flatMap((each) => each ?? []));
+});
+
+it.each([
+  [{ serverSideEncryption: 'kms' }, /serverSideEncryption.*AES256 or aws:kms/],
+  [{ serverSideEncryption: 'AES256', kmsKeyId: 'k' }, /kmsKeyId` needs/],
+  [{ kmsKeyId: 'a\nb' }, /kmsKeyId.*ARN/],
+])('rejects the encryption settings %j', async (options, message) => {
+  await expect(open(options as Partial<BucketOptions>)).rejects.toThrow(message);
+});
+
+it('names encryption as a cause of a denied upload, and the permissions that a KMS key needs', async () => {
+  const { mock, bucket } = await open();
+  const denied = s3Error(403, 'AccessDenied');
+  mock.faults.push(denied, denied, s3Error(403, 'AccessDenied', 'may not perform: kms:Decrypt'));
+  await expect(bucket.put('k', x)).rejects.toThrow(/encryption header.*`serverSideEncryption`/);
+  await expect(bucket.get('k')).rejects.toThrow(/s3:ListBucket$/);
+  await expect(bucket.get('k')).rejects.toThrow(/Check `kmsKeyId`/);
+});
+
 it('signs as aws4fetch does with WebCrypto', async () => {
   const { mock } = await open();
   const credentials = { accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: 'token' };
@@ -85,6 +126,12 @@ const named = async () => ({ protocol: 'https:', hostname: 's3.example', path: '
 it.each<[Partial<BucketOptions>, Record<string, string>, string]>([
   [{}, {}, 'https://shop.s3.us-east-1.amazonaws.com'],
   [{ url: 's3://a.b' }, { AWS_REGION: 'eu-west-2' }, 'https://s3.eu-west-2.amazonaws.com/a.b'],
+  [{ region: 'eusc-de-east-1' }, {}, 'https://shop.s3.eusc-de-east-1.amazonaws.eu'],
+  [{ region: 'us-gov-west-1' }, {}, 'https://shop.s3.us-gov-west-1.amazonaws.com'],
+  [{ region: 'us-iso-east-1' }, {}, 'https://shop.s3.us-iso-east-1.c2s.ic.gov'],
+  [{ region: 'us-isob-east-1' }, {}, 'https://shop.s3.us-isob-east-1.sc2s.sgov.gov'],
+  [{ region: 'eu-isoe-west-1' }, {}, 'https://shop.s3.eu-isoe-west-1.cloud.adc-e.uk'],
+  [{ region: 'us-isof-south-1' }, {}, 'https://shop.s3.us-isof-south-1.csp.hci.ic.gov'],
   [{ region: 'cn-north-1' }, { AWS_REGION: 'x' }, 'https://shop.s3.cn-north-1.amazonaws.com.cn'],
   [{}, { AWS_ENDPOINT_URL_S3: 'http://a', AWS_ENDPOINT_URL: 'http://b' }, 'http://a/shop'],
   [{ endpoint: 'HTTP://[::1]:9/s3/' }, { AWS_ENDPOINT_URL: 'http://b' }, 'http://[::1]:9/s3/shop'],
