@@ -22,6 +22,7 @@ import { readIdentity, readRemembered, requestBootstrap } from './cluster/replic
 import { directoryReaches } from './member/archive/stopped-log.ts';
 import type { BackupFile } from './member/backup/backup-file.ts';
 import { directoryBackup } from './member/backup/directory-backup.ts';
+import type { StoreChanges } from './member/backup/restore-bumps.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
 import { withApplicationSdk } from './platform/bucket/application-sdk.ts';
 import { nodePorts } from './platform/node-ports.ts';
@@ -46,7 +47,7 @@ export interface ClusterLocation {
 }
 
 /** Options of {@link restoreCluster}. */
-export interface RestoreClusterOptions extends ClusterLocation {
+export interface RestoreClusterOptions extends ClusterLocation, StoreChanges {
   /** The replicas' `cluster.encryptionKey`. Default: none. */
   readonly encryptionKey?: string | readonly string[];
   /** Restores the backup as of this time. Default: the newest state that is left. */
@@ -109,6 +110,8 @@ const restoreNames: NamesOf<RestoreClusterOptions> = {
   into: readBucket,
   force: 'boolean',
   dryRun: 'boolean',
+  keepTime: 'boolean',
+  withoutAuth: 'boolean',
 };
 
 /**
@@ -138,7 +141,7 @@ export async function findCluster(options: ClusterLocation): Promise<FoundCluste
  */
 export async function restoreCluster(options: RestoreClusterOptions): Promise<ClusterRestore> {
   options = readOptions(options, restoreNames);
-  const { at, dataDir, into, force, dryRun } = options;
+  const { at, dataDir, into, force, dryRun, keepTime, withoutAuth } = options;
   const atMs = at?.getTime?.();
   if (at !== undefined && !Number.isFinite(atMs)) throw wrongValue('at', at, 'a valid Date');
   if (at !== undefined && dataDir !== undefined)
@@ -150,6 +153,8 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
     keys: encryptionKeys(options.encryptionKey),
     atMs,
     force,
+    keepTime,
+    withoutAuth,
     directory: dataDir === undefined ? undefined : await stoppedReplica(dataDir),
   };
   const { apply, ...outcome } = await (into === undefined

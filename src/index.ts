@@ -255,7 +255,7 @@ export function backupFile(path: string): BackupFile {
  * members, restore the same backup with the same `peers` on each, then open them as usual. Groups
  * keep their state, sessions and indexes. The cluster gets a new id, so members of the old one are
  * rejected with `wrong-cluster`. Fencing tokens continue above those issued since the backup, and a
- * store's history is dropped.
+ * store's history is dropped. The time since the backup counts towards a store's TTLs and delays.
  *
  * @param options.dataDir the directory to create, readable only by its owner; it must not exist
  * @throws QuorateError `file-exists`, `backup-damaged`, `format-too-new`, `unknown-group`,

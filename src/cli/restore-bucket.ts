@@ -1,9 +1,13 @@
 /** `quorate restore --bucket`: recovers a self-managing cluster that has lost a majority of its disks. */
 import { wrongValue } from '../base/known-options.ts';
-import { type BucketOptions, type ClusterRestore, restoreCluster } from '../cluster.ts';
+import { type ClusterRestore, restoreCluster } from '../cluster.ts';
 import { QuorateError } from '../index.ts';
+import type { BucketOptions } from '../ports/bucket.ts';
 import { accessKinds, accessOf, accessUsage, keyKinds, keysOf, keyUsage } from './access-flags.ts';
 import { type ParsedFlags, parseFlags } from './flags.ts';
+
+export const storeChangeUsage = `  --keep-time            don't count the time since the backup, so that keys which have expired since can be read
+  --without-auth         turn access control off, if it has locked out an application that embeds the store`;
 
 export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recover a cluster that has a bucket
 
@@ -14,6 +18,7 @@ export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recove
   --at TIME              restore the backup as of an ISO 8601 time with a zone, such as 2026-12-24T18:00:00Z
   --data DIR             restore from a stopped replica's directory
   --into URL             copy the backup into this empty bucket, as an independent store; needs no --yes
+${storeChangeUsage}
 ${keyUsage}
 ${accessUsage}
   --force                restore even if the cluster is running (which stops it), the bucket is damaged, or --data is older
@@ -40,6 +45,8 @@ const kinds = {
   data: 'text',
   into: 'text',
   force: 'switch',
+  'keep-time': 'switch',
+  'without-auth': 'switch',
   json: 'switch',
 } as const;
 
@@ -68,6 +75,8 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
     ...(at === undefined ? {} : { at }),
     ...(into === undefined ? {} : { into: bucketAt(into, encryption) }),
     ...(flags.data === undefined ? {} : { dataDir: flags.data }),
+    keepTime: flags['keep-time'],
+    withoutAuth: flags['without-auth'],
     force: flags.force,
     dryRun: !isConfirmed,
   });

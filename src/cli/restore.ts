@@ -1,7 +1,7 @@
 /** `quorate restore`: creates a data directory for a new cluster from a backup. */
 import { backupFile, type RestoredMember, restoreMember } from '../index.ts';
 import { parseFlags } from './flags.ts';
-import { restoreBucketCommand, restoreBucketUsage } from './restore-bucket.ts';
+import { restoreBucketCommand, restoreBucketUsage, storeChangeUsage } from './restore-bucket.ts';
 
 export const restoreUsage = `quorate restore FILE --data DIR --name NAME   restore a backup into a new cluster
 
@@ -11,6 +11,7 @@ export const restoreUsage = `quorate restore FILE --data DIR --name NAME   resto
   --group NAME[=NEW]     only this group, optionally renamed; may be repeated
   --token TEXT           distinguishes clusters that restore the same file with the same names
   --bump-revision N      add N to a store's fencing tokens; several peers need the same N, which the command suggests
+${storeChangeUsage}
   --json                 print the result as JSON
 
   The file is verified before anything is written. The restored cluster has a new id and rejects
@@ -30,6 +31,8 @@ const kinds = {
   'bump-revision': 'number',
   'mark-compacted': 'switch',
   'bump-term': 'number',
+  'keep-time': 'switch',
+  'without-auth': 'switch',
   json: 'switch',
 } as const;
 
@@ -60,6 +63,8 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     dataDir: data,
     bumpRevision: flags['bump-revision'] ?? 0,
     bumpTerm: flags['bump-term'] ?? 0,
+    keepTime: flags['keep-time'],
+    withoutAuth: flags['without-auth'],
     name,
     ...(peers.length === 0 ? {} : { peers }),
     ...(groups.length === 0 ? {} : { groups }),

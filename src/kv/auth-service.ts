@@ -37,6 +37,7 @@ export class AuthService implements KvAuth {
   readonly #logger: Logger;
   readonly #passwords: Passwords;
   readonly #sessions: ConsoleSessions;
+  readonly #isEmbedded: boolean;
 
   constructor(init: {
     readonly proposer: Proposer;
@@ -46,12 +47,14 @@ export class AuthService implements KvAuth {
     readonly logger: Logger;
     readonly logins: Logins;
     readonly bcrypt?: Bcrypt | undefined;
+    readonly isEmbedded?: boolean | undefined;
   }) {
     const { proposer, machine, clock, crypto, logger, logins, bcrypt } = init;
     this.#proposer = proposer;
     this.#machine = machine;
     this.#logins = logins;
     this.#logger = logger;
+    this.#isEmbedded = init.isEmbedded === true;
     this.#passwords = new Passwords({ crypto, clock, bcrypt });
     this.#sessions = new ConsoleSessions(init);
   }
@@ -79,6 +82,11 @@ export class AuthService implements KvAuth {
   }
 
   async authEnable(options: CallOptions = {}): Promise<void> {
+    if (this.#isEmbedded) {
+      const text =
+        'access control cannot be turned on: an application embeds this store with openStore(), which cannot log in, so all its calls would fail. Protect the console with `authorize`, and the members with `secret` or `tls`';
+      throw new QuorateError('invalid-auth-management', text);
+    }
     await this.#change({ type: 'auth-enable' }, options);
   }
 

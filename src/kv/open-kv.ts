@@ -3,6 +3,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { withoutAdditions } from '../base/prototypes.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
+import { anchorPath, ClockAnchor, storeGroup } from '../member/backup/clock-anchor.ts';
 import type { Member } from '../member/member.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -28,7 +29,6 @@ import { Maintenance } from './maintenance.ts';
 import { Proposer } from './proposer.ts';
 import { kvService } from './service.ts';
 import { StoreUpkeep } from './space/store-upkeep.ts';
-import { ClockAnchor } from './store/clock-anchor.ts';
 import { StoreRouter } from './store/store-router.ts';
 import { WatchHub } from './watch/watch-hub.ts';
 
@@ -71,6 +71,8 @@ export interface KvOptions {
    * times that retention across restarts, and clears the alarms of departed members. Default false.
    */
   readonly compactEarly?: boolean | undefined;
+  /** An application embeds the store and cannot log in, so access control must stay off. Default false. */
+  readonly isEmbedded?: boolean | undefined;
   readonly token?: TokenOptions | undefined;
   /** Verifies passwords imported from etcd. Without it, those users need new passwords. */
   readonly bcrypt?: Bcrypt | undefined;
@@ -140,12 +142,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
   const leases = new LeaseService(base);
   const store: StoreRouter = new StoreRouter({
     ...base,
-    anchor: new ClockAnchor({
-      ...base,
-      disk: ports.disk,
-      path: `${options.groupName ?? 'kv'}-clock`,
-      owner: `${cluster.clusterId}/${cluster.memberId}`,
-    }),
+    anchor: openAnchor(options, group.name, cluster),
     housekeeping,
     warning: () => upkeep?.warning,
     requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
@@ -174,12 +171,23 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     leases,
     store,
     elections: new Elections(keys, leases, callers),
-    auth: new AuthService({ ...base, bcrypt: options.bcrypt }),
+    auth: new AuthService({ ...base, bcrypt: options.bcrypt, isEmbedded: options.isEmbedded }),
     maintenance: new Maintenance({ ...base, cluster, housekeeping }),
   });
   // The store closes whenever the member stops, and the service must not use it afterwards.
   member.addCleanup(() => service.close());
   return service;
+}
+
+function openAnchor(
+  { member, ports, logger }: KvOptions,
+  group: string,
+  { clusterId, memberId }: ClusterService,
+): ClockAnchor {
+  const owner = `${clusterId}/${memberId}`;
+  const anchor = new ClockAnchor({ ...ports, logger, path: anchorPath(group), owner });
+  if (group === storeGroup) member.backups.anchor = anchor;
+  return anchor;
 }
 
 /** Exposes the model's current revision and history to the watch hub. */

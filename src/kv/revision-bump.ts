@@ -14,6 +14,7 @@ import { readFeatures } from '../engine/group/feature-names.ts';
 import { GroupState } from '../engine/group/state.ts';
 import type { BackupChunk } from '../member/backup/backup-iterator.ts';
 import type { RevisionBump } from '../member/backup/raised-store.ts';
+import { AuthRules } from '../mvcc/auth-rules.ts';
 import { settled } from '../ports/settled.ts';
 import { StateRestore, streamState } from '../storage/state-stream.ts';
 import { KvMachine } from './machine.ts';
@@ -27,6 +28,9 @@ export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<BackupCh
     throw !isKnownStore(group) && hasCode(error, 'snapshot-damaged') ? noStore(group) : error;
   });
   if (group.source === 'directory') await replayLog(bump, state);
+  if (bump.withoutAuth) new AuthRules(scratch).apply({ type: 'auth-disable' });
+  const clusterMs = bump.onTimes && new KvMachine(scratch).store.format?.nowMs;
+  if (clusterMs !== undefined) bump.onTimes?.({ wallMs: state.timeMs, clusterMs });
   raiseRevision(scratch, bump.raise);
   for (const bytes of { [Symbol.iterator]: () => state.encode() }) yield { kind: 'engine', bytes };
   for (const bytes of { [Symbol.iterator]: () => streamState(scratch) })

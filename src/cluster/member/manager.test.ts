@@ -20,10 +20,10 @@ import {
   test,
 } from '../../../test/cluster/unit/rig.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
-import { placeAnchor } from '../../kv/store/clock-anchor.ts';
 import { currentKeyId } from '../../member/archive/object-format.ts';
 import { Objects } from '../../member/archive/objects.ts';
 import { readSegment } from '../../member/archive/segment.ts';
+import { placeAnchor } from '../../member/backup/clock-anchor.ts';
 import { keyIdsOf } from '../backup/backup-keys.ts';
 import {
   decodeMessage,

@@ -8,7 +8,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { noLeaderError } from '../../engine/errors.ts';
 import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
-import { readAnchor } from '../../kv/store/clock-anchor.ts';
+import { readAnchor } from '../../member/backup/clock-anchor.ts';
 import type { DiskFault, ManagedStatus, MemberManager } from '../../member/cluster/manager.ts';
 import type { Member } from '../../member/member.ts';
 import type { RequestOptions } from '../../member/requests.ts';

@@ -188,6 +188,8 @@ test('a restore remembers what it replaces, and an earlier state may predate the
   ]);
   expect(from({ atMs: 1 })).toMatchObject({ isUpgraded: undefined, clockOffsetMs: undefined });
   expect(['a', 'copy'].map((archive) => from({ archive }).clockOffsetMs)).toEqual([5, undefined]);
+  const offsets = [{ atMs: 1 }, { keepTime: true }].map((each) => from({ ...each, restores: 2 }));
+  expect(offsets.map(({ clockOffsetMs }) => clockOffsetMs)).toEqual([5, undefined]);
   const again = changes.restored(from({}), from({}), replacement)!;
   expect(again.replacedClusters).toEqual(from({}).replacedClusters);
 });

@@ -286,7 +286,7 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
     recovery,
     formerArchives: [...formerArchives, ...replaced],
     revision: 0,
-    clockOffsetMs: isLatestState(recovery, found) ? found.clockOffsetMs : undefined,
+    clockOffsetMs: sharesClock(recovery, found) ? found.clockOffsetMs : undefined,
     // An earlier state may predate the upgrade, and be wanted for a rollback.
     isUpgraded: recovery.atMs === undefined ? found.isUpgraded : undefined,
     ...fieldsOf(recovery.atMs === undefined ? marksOf(found) : []),
@@ -295,9 +295,12 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
   };
 }
 
-/** An epoch that has no backup yet continues that of its own restore. */
-function isLatestState({ archive, atMs }: Recovery, found: ClusterRecord): boolean {
-  return atMs === undefined && [found.archive, found.recovery?.archive].includes(archive);
+/** Whether the record's clock offset applies to the state. Any restore since then may have changed it. */
+function sharesClock(recovery: Recovery, found: ClusterRecord): boolean {
+  const { archive, atMs, restores, keepTime } = recovery;
+  // An epoch that has no backup yet continues that of its own restore.
+  const isLatest = atMs === undefined && [found.archive, found.recovery?.archive].includes(archive);
+  return !keepTime && (isLatest || restores === found.restores);
 }
 
 function longest(a: number | undefined, b: number | undefined): number | undefined {

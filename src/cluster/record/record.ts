@@ -10,6 +10,7 @@ import { hasCode } from '../../base/has-code.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { ArchivedGroup } from '../../member/archive/archive.ts';
+import type { StoreChanges } from '../../member/backup/restore-bumps.ts';
 import type { BucketObject, OpenedBucket } from '../../ports/bucket.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { runRestore } from '../replica/notices.ts';
@@ -34,7 +35,7 @@ export interface FormerArchive {
 }
 
 /** The state that a restore has chosen. */
-export interface Recovery {
+export interface Recovery extends StoreChanges {
   /** Absent if there was no backup at all. */
   readonly archive?: string | undefined;
   readonly restores: number;
@@ -45,7 +46,7 @@ export interface Recovery {
 export interface Seal {
   /** The last member's applied index in each group. The backup must reach these. */
   readonly groups: readonly ArchivedGroup[];
-  /** Lets the next member count the downtime; see kv/store/clock-anchor.ts. */
+  /** Lets the next member count the downtime; see member/backup/clock-anchor.ts. */
   readonly clockOffsetMs?: number | undefined;
 }
 
@@ -107,7 +108,7 @@ export interface ClusterRecord extends UpgradeFields {
   readonly loss?: Loss | undefined;
   /** The Raft clusters that the latest restores replaced. Their directories may hold lost writes. */
   readonly replacedClusters?: readonly number[] | undefined;
-  /** Like a seal's, for a restore of the latest state: keys that expired meanwhile stay gone. */
+  /** Like a seal's, for a restore: keys that expired meanwhile stay gone. */
   readonly clockOffsetMs?: number | undefined;
   /** The state that the latest restore started from. */
   readonly recovery?: Recovery | undefined;

@@ -15,6 +15,7 @@ import {
   writeSnapshot,
 } from '../../member/archive/read-archive.ts';
 import { inspectBackup } from '../../member/backup/backup-source.ts';
+import type { StoreChanges } from '../../member/backup/restore-bumps.ts';
 import { archiveIds, hasSnapshot } from '../backup/archive-catalog.ts';
 import {
   type ClusterRecord,
@@ -51,7 +52,7 @@ import {
   type SurvivorHost,
 } from './survivors.ts';
 
-export interface RestoreInit extends SurvivorHost, BackupHost {
+export interface RestoreInit extends SurvivorHost, BackupHost, StoreChanges {
   /** Restores although the cluster may still have a quorum, the bucket is damaged, or newer data exists. */
   readonly force?: boolean | undefined;
   /** For an automatic recovery: the record in which the lease was revoked. */
@@ -110,7 +111,7 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
   await checkIdle();
   const apply = async (): Promise<void> => {
     if (prepare === undefined) return;
-    const recovery = await prepare();
+    const recovery = withChanges(await prepare(), init);
     await checkIdle();
     await reseal(
       records,
@@ -158,12 +159,13 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
       // The copy may replace the source, so its fencing tokens must pass those of later restores.
       restores: record.restores - recovery.restores,
       ...fieldsOf(marksOf(record)),
+      clockOffsetMs: record.sealed?.clockOffsetMs ?? record.clockOffsetMs,
     };
     const formerArchives = leftovers.map((id) => ({ id, restores: 0, replacedMs: 0 }));
     await reseal(
       into,
       { ...first, formerArchives },
-      { recovery: { archive: archive.id, restores: 0 } },
+      { recovery: withChanges({ archive: archive.id, restores: 0 }, init) },
       'missing',
     );
   };
@@ -172,6 +174,15 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
     : `the writes up to ${new Date(state.timeMs).toISOString()}`;
   const loss = `${damage ?? ''}The copy has ${kept}. Replicas that start on it run its pending jobs and schedules.`;
   return { source: 'backup', backupTimeMs: state.timeMs, unreachable: [], loss, apply };
+}
+
+/** The source of an earlier restore may still have access control, which that one has turned off. */
+function withChanges(recovery: Recovery, { keepTime, withoutAuth }: StoreChanges): Recovery {
+  return {
+    ...recovery,
+    keepTime: keepTime || undefined,
+    withoutAuth: withoutAuth || recovery.withoutAuth,
+  };
 }
 
 /** @param mayBeDamaged whether a record that cannot be read counts as missing */
@@ -264,6 +275,10 @@ async function choose(
   }
   const { state, damage, recovery } = found;
   if (damage === undefined && isSealedWith(record, state) && atMs === undefined) {
+    if (init.keepTime || init.withoutAuth) {
+      const loss = 'The backup is sealed and complete, so nothing is lost.';
+      return { source: 'backup', ...time, loss, prepare: async () => recovery };
+    }
     const loss = 'The backup is sealed and complete. Nothing is lost: just start a replica.';
     return { source: 'sealed', ...time, loss };
   }

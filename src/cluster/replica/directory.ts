@@ -22,7 +22,7 @@ import { isFull, reservePath } from '../../engine/log/reserve.ts';
 import { isSegmentFile, logDirectory } from '../../engine/log/segment-format.ts';
 import { decodeVotes, slotBytes, votePath } from '../../engine/log/vote-format.ts';
 import { isSnapshotFile } from '../../engine/snapshots/snapshot-format.ts';
-import { storeAnchorPath } from '../../kv/store/clock-anchor.ts';
+import { storeAnchorPath } from '../../member/backup/clock-anchor.ts';
 import type { DirectoryLock, FileInfo } from '../../ports/disk.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { settled, unlessMissing } from '../../ports/settled.ts';

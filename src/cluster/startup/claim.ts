@@ -7,9 +7,9 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { bootstrapState } from '../../engine/cluster/initial-state.ts';
 import { bumpRevision } from '../../kv/revision-bump.ts';
-import { placeAnchor } from '../../kv/store/clock-anchor.ts';
 import { reaches, readArchive } from '../../member/archive/read-archive.ts';
 import { inspectBackup, summaries } from '../../member/backup/backup-source.ts';
+import { placeAnchor } from '../../member/backup/clock-anchor.ts';
 import { raisesByCount } from '../../member/backup/restore-bumps.ts';
 import { restoreMemberOn } from '../../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../../member/backup/restored-member.ts';
@@ -101,10 +101,13 @@ async function restoreSealed(
   if (backup === undefined) await foundEmptyCluster(ports, name);
   else {
     const restores = sealed === undefined ? record.restores - record.recovery!.restores : 0;
-    const options = { from: backup.source, name, clusterToken: records.access.randomId() };
+    const { keepTime, withoutAuth } = (sealed === undefined && record.recovery) || {};
+    const clusterToken = records.access.randomId();
+    const options = { from: backup.source, name, clusterToken, keepTime, withoutAuth };
     const raising = { bumper: bumpRevision, raises: raisesByCount(restores) };
     await restoreMemberOn(ports, options, restores > 0 ? raising : undefined);
   }
+  // This one is exact, so it replaces what a restore has derived from the backup.
   const clockOffsetMs = sealed?.clockOffsetMs ?? (backup && record.clockOffsetMs);
   if (clockOffsetMs !== undefined) await placeAnchor(ports.disk, clockOffsetMs);
   const lacksBackup = backup === undefined;

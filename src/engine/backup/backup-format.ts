@@ -58,6 +58,8 @@ export interface BackupHead {
   readonly memberId: number;
   /** When the backup started, in Unix milliseconds on that member's clock. */
   readonly timeMs: number;
+  /** For a store, if known: how far that clock was ahead of cluster time. @internal */
+  readonly clockOffsetMs?: number | undefined;
 }
 
 /** The header that precedes a group's data in a backup. */

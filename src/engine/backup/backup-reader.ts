@@ -158,8 +158,9 @@ export class BackupReader {
       const text = `the backup has format version ${format}, but this release supports only up to ${backupFormat}: upgrade Quorate`;
       throw new QuorateError('format-too-new', text, { details: { format } });
     }
-    const { clusterId, member, memberId, timeMs } = head as unknown as BackupHead;
-    return { clusterId, member, memberId, timeMs };
+    const { clusterId, member, memberId, timeMs, clockOffsetMs } = head as unknown as BackupHead;
+    const clock = Number.isSafeInteger(clockOffsetMs) && { clockOffsetMs };
+    return { clusterId, member, memberId, timeMs, ...clock };
   }
 
   #groupHead(content: Uint8Array): BackupGroupHead {

@@ -10,12 +10,12 @@
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
 import { withAdditions } from '../../base/prototypes.ts';
+import type { ClockAnchor } from '../../member/backup/clock-anchor.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { sleep } from '../../ports/sleep.ts';
 import { majority } from '../../raft/quorum.ts';
-import type { ClockAnchor } from './clock-anchor.ts';
 
 export interface DowntimeHost {
   readonly anchor: ClockAnchor;

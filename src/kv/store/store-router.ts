@@ -3,6 +3,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
+import type { ClockAnchor } from '../../member/backup/clock-anchor.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -22,7 +23,6 @@ import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderRequestKinds, type Proposer } from '../proposer.ts';
 import { UsageCensus } from '../space/usage-census.ts';
-import type { ClockAnchor } from './clock-anchor.ts';
 import { Downtime } from './downtime.ts';
 import type { ExpiredReads } from './expired-reads.ts';
 import { decodeForwarded, encodeForwarded } from './forwarded-request.ts';

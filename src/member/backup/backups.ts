@@ -18,6 +18,7 @@ import { endOfTurn, nextSlice, sleep } from '../../ports/sleep.ts';
 import { DiskSession } from '../drivers/disk-session.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
 import { type BackupChunk, BackupIterator } from './backup-iterator.ts';
+import type { ClockAnchor } from './clock-anchor.ts';
 import { tailEntries } from './log-tail.ts';
 import { snapshotParts } from './snapshot-parts.ts';
 
@@ -66,6 +67,8 @@ const walksMax = 16;
 const idleMsMax = 120_000;
 
 export class Backups {
+  /** Set once a store is open on this member. */
+  anchor: Pick<ClockAnchor, 'offsetMs'> | undefined;
   readonly #host: BackupHost;
   /** The member's name. */
   readonly #name: string;
@@ -178,6 +181,7 @@ export class Backups {
       member: this.#name,
       memberId,
       timeMs: host.wallMs(),
+      clockOffsetMs: this.anchor?.offsetMs,
     };
     yield writer.begin(head);
     for (const take of backup.takes) {

@@ -20,6 +20,7 @@ import type { OrderedStore } from '../../ports/store.ts';
 import type { Position } from '../../raft/entry.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
+import { readAnchor } from './clock-anchor.ts';
 import { snapshotParts } from './snapshot-parts.ts';
 import {
   catalogue,
@@ -67,7 +68,8 @@ export async function* backupOfOpen(
   const { ports, identity } = directory;
   const { clusterId, memberId, name: member } = identity;
   const writer = new BackupWriter(ports.crypto.createSha256());
-  yield writer.begin({ clusterId, member, memberId, timeMs: ports.clock.wallMs() });
+  const clockOffsetMs = await readAnchor(ports.disk);
+  yield writer.begin({ clusterId, member, memberId, timeMs: ports.clock.wallMs(), clockOffsetMs });
   for (const record of wanted(await catalogue(directory), options.groups)) {
     yield* group(directory, { record, writer, began: options.began });
   }

@@ -12,8 +12,21 @@ import type { RestoredFrame } from './backup-source.ts';
 import type { Raise } from './restore-bumps.ts';
 import type { SnapshotPlacing } from './snapshot-placing.ts';
 
+/** The wall time of a store's last command, and the last cluster time that it logged. */
+export interface LastTimes {
+  readonly wallMs: number;
+  readonly clusterMs: number;
+}
+
+/** What a restore asks for besides a higher revision. */
+interface Extras {
+  readonly withoutAuth?: boolean | undefined;
+  /** Not called for a group that keeps no cluster time. */
+  onTimes?(times: LastTimes): void;
+}
+
 /** A key-value group whose revision is to be raised. */
-export interface RevisionBump {
+export interface RevisionBump extends Extras {
   readonly group: BackupGroupHead;
   readonly raise: Raise;
   /** An empty store to work in. */
@@ -28,7 +41,7 @@ export interface RevisionBump {
  */
 export type RevisionBumper = (bump: RevisionBump) => AsyncIterable<BackupChunk>;
 
-interface BackedUpGroup {
+interface BackedUpGroup extends Extras {
   readonly group: BackupGroupHead;
   readonly stores: Stores;
   readonly bumper: RevisionBumper;
@@ -67,7 +80,7 @@ export async function placeRaisedStore(
 }
 
 async function* raisedState(
-  { stores, bumper, group, frames }: BackedUpGroup,
+  { stores, bumper, group, frames, ...extras }: BackedUpGroup,
   raise: Raise,
 ): AsyncGenerator<BackupChunk> {
   const path = `${kvStorePath(group.name)}-raising`;
@@ -76,7 +89,7 @@ async function* raisedState(
   const open = await settled<OrderedStore>((then) => stores.open(path, then));
   try {
     const read = () => contentsOf(frames(), group.name);
-    yield* bumper({ group, raise, scratch: new LayeredStore(open), read });
+    yield* bumper({ ...extras, group, raise, scratch: new LayeredStore(open), read });
   } finally {
     await new Promise<void>((resolve) => open.close(() => resolve()));
     await settled((done) => stores.remove(path, done));

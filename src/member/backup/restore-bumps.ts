@@ -37,6 +37,17 @@ export interface RestoreBumps {
   readonly bumpTerm?: number;
 }
 
+/** How a restore treats a store. All members of the new cluster must use the same. */
+export interface StoreChanges {
+  /**
+   * Resumes at the time of the backup, so that keys which have expired since can be read. Use it to
+   * retrieve old data. Default false: the time since the backup counts towards TTLs and delays.
+   */
+  readonly keepTime?: boolean | undefined;
+  /** Turns access control off, and keeps the users and roles. Default false. */
+  readonly withoutAuth?: boolean | undefined;
+}
+
 /** Adds `by` to a number, and goes on to `floor` if that is higher. */
 export interface Raise {
   readonly by: number;

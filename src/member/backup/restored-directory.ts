@@ -9,7 +9,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { stringifyJson } from '../../base/json.ts';
 import type { NamesOf } from '../../base/known-options.ts';
-import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
+import type { BackupGroupHead, BackupHead } from '../../engine/backup/backup-format.ts';
 import type { BackupFrame } from '../../engine/backup/backup-reader.ts';
 import { isContent } from '../../engine/backup/backup-reader.ts';
 import { entryFields, pairFields } from '../../engine/backup/contents.ts';
@@ -30,19 +30,26 @@ import { kvStorePath, storePath } from '../groups/group-stores.ts';
 import { checkGroupName } from '../groups/member-groups.ts';
 import { memberOptionNames, type PeerOption } from '../options.ts';
 import { type BackupSource, backupFrames, inspectBackup, summaries } from './backup-source.ts';
-import { holdsKeys, placeRaisedStore, type RevisionBumper } from './raised-store.ts';
+import { placeAnchor, storeGroup } from './clock-anchor.ts';
+import {
+  holdsKeys,
+  type LastTimes,
+  placeRaisedStore,
+  type RevisionBumper,
+} from './raised-store.ts';
 import {
   type Raises,
   type RestoreBumps,
   raised,
   raisesByClock,
   revisionsSince,
+  type StoreChanges,
 } from './restore-bumps.ts';
 import { foundRestoredMember } from './restored-member.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 
 /** Options of `restoreMember()`. */
-export interface RestoreMemberOptions extends RestoreBumps {
+export interface RestoreMemberOptions extends RestoreBumps, StoreChanges {
   /** The backup. All initial members must restore the same one. */
   readonly from: BackupSource;
   /** The member's name. */
@@ -64,6 +71,8 @@ export const restoreMemberOptionNames: NamesOf<RestoreMemberOptions> = {
   markCompacted: 'boolean',
   bumpTerm: 'number',
   groups: 'list',
+  keepTime: 'boolean',
+  withoutAuth: 'boolean',
 };
 
 /** The result of `restoreMember()`. */
@@ -103,7 +112,7 @@ export async function restoreMemberOn(
   options: RestoreMemberOptions,
   raising?: Raising,
 ): Promise<RestoredMember> {
-  const { from, name, clusterToken = '' } = options;
+  const { from, name, clusterToken = '', keepTime = false, withoutAuth = false } = options;
   checkPeers(name, options.peers);
   const summary = summaries.get(from);
   const info = summary ?? (await inspectBackup(from, ports.crypto.createSha256()));
@@ -122,8 +131,12 @@ export async function restoreMemberOn(
     if (await holdsKeys(sourceOf(group))) rewritten.add(group);
   const times = { savedMs: 'timeMs' in info ? info.timeMs : 0, nowMs: ports.clock.wallMs() };
   const raises = raising && (raising.raises ?? raisesFor(options, rewritten.size > 0, times));
-  // Members that raise the revision or term by different amounts must not form one cluster.
-  const token = stringifyJson([clusterToken, info.sha256, [...names], ...(raises ? [raises] : [])]);
+  // Members that change the data in different ways must not form one cluster.
+  const changes = [
+    ...(raises ? [raises] : []),
+    ...(keepTime || withoutAuth ? [keepTime, withoutAuth] : []),
+  ];
+  const token = stringifyJson([clusterToken, info.sha256, [...names], ...changes]);
   const initial = bootstrapState(founders, clusterIdFrom(token, founders));
   const voters = initial.members.map(({ id }) => id);
   const chosen = held.map((group, i): Chosen => {
@@ -144,11 +157,16 @@ export async function restoreMemberOn(
       if (!rewritten.has(group)) continue;
       const position = restoredPosition(group, bumpTerm);
       const metadata = { clusterId, group: record.id, configuration, ...position };
+      let offsetMs: number | undefined;
+      const onTimes = (last: LastTimes): void => {
+        offsetMs = clockOffsetOf('timeMs' in info ? info : undefined, group, last);
+      };
       await placeRaisedStore(
-        sourceOf(group),
+        { ...sourceOf(group), withoutAuth, onTimes },
         raises!.revision,
         new SnapshotPlacing(session, metadata),
       );
+      if (offsetMs !== undefined && !keepTime) await placeAnchor(ports.disk, offsetMs, record.name);
     }
     const copied = chosen.filter((each) => !rewritten.has(each.info));
     if (copied.length === 0 && chosen.length > 0) return;
@@ -170,6 +188,22 @@ export async function restoreMemberOn(
       return { name: record.name, from: old, index, term: term + bumpTerm };
     }),
   };
+}
+
+/**
+ * How far the wall clock was ahead of a store's cluster time. It depends only on the backup, so all
+ * peers agree. The first leader counts the time since then, like any downtime.
+ * @param head undefined for the backup in a bucket
+ */
+function clockOffsetOf(
+  head: BackupHead | undefined,
+  { name }: BackupGroupHead,
+  { wallMs, clusterMs }: LastTimes,
+): number | undefined {
+  if (name === storeGroup && head?.clockOffsetMs !== undefined) return head.clockOffsetMs;
+  // The last command may be later than the last logged time. Keys then expire late, and never early.
+  const savedMs = Math.min(wallMs, head?.timeMs ?? wallMs);
+  return savedMs > 0 ? Math.round(savedMs - clusterMs) : undefined;
 }
 
 /** @throws QuorateError `invalid-config` */

@@ -25,6 +25,8 @@ test('the status and the health of every role name the cause, until the backup c
 test("the cause is given if another store's record keeps the backup from running", async () => {
   const cluster = new ClusterWorld();
   const [replica] = await cluster.scaleUp(1);
+  // A younger store would stop.
+  await cluster.pass(61_000);
   const bytes = encodeJson({ ...cluster.record, storeId: 'other', clusterId: 1 });
   cluster.bucket.memory.objects.set(recordKey, { bytes, version: 'other' });
   await cluster.pass(20_000);

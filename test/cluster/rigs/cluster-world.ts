@@ -12,6 +12,7 @@ import {
   planRestore,
 } from '../../../src/cluster/recovery/operator-restore.ts';
 import type { HasHistory } from '../../../src/cluster/replica/history.ts';
+import type { StoreChanges } from '../../../src/member/backup/restore-bumps.ts';
 import type { ManagedStatus } from '../../../src/member/cluster/manager.ts';
 import type { Member } from '../../../src/member/member.ts';
 import type { Tuning } from '../../../src/member/startup-options.ts';
@@ -185,7 +186,7 @@ export class ClusterWorld {
 
   /** Runs `quorate restore --bucket` on a new host. */
   restore(
-    options: { atMs?: number; force?: boolean; keys?: string[] } = {},
+    options: { atMs?: number; force?: boolean; keys?: string[] } & StoreChanges = {},
   ): Promise<ClusterRestore> {
     const name = `operator${++this.#hosts}`;
     return new Promise((resolve, reject) => {

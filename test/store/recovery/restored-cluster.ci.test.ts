@@ -135,7 +135,7 @@ it('delivers Socket.IO events after a restore', async () => {
     .toEqual(['last']);
 });
 
-it('counts downtime towards TTLs after a restart, but not after a restore', async () => {
+it('counts downtime towards TTLs after a restart, and after a restore unless it keeps the time', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-restored-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const open = (name: string) => openStore({ name: 'a', dataDir: join(dir, name) });
@@ -148,9 +148,11 @@ it('counts downtime towards TTLs after a restart, but not after a restore', asyn
   onTestFinished(() => void vi.useRealTimers());
   const from = backupFile(join(dir, 'backup'));
   await restoreMember({ from, name: 'a', dataDir: join(dir, 'restored') });
+  await restoreMember({ from, name: 'a', dataDir: join(dir, 'kept'), keepTime: true });
   for (const [name, value] of [
     ['original', undefined],
-    ['restored', '1234'],
+    ['restored', undefined],
+    ['kept', '1234'],
   ] as const) {
     const store = await open(name);
     await store.put('other', 'value');

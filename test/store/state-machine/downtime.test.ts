@@ -5,13 +5,13 @@
 import { describe, expect, it, vi } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/base/binary.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
+import { Downtime, type DowntimeHost } from '../../../src/kv/store/downtime.ts';
 import {
   type AnchorInit,
   ClockAnchor,
   placeAnchor,
   readAnchor,
-} from '../../../src/kv/store/clock-anchor.ts';
-import { Downtime, type DowntimeHost } from '../../../src/kv/store/downtime.ts';
+} from '../../../src/member/backup/clock-anchor.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { ManualClock } from '../../../src/store/backends/memory/manual-clock.ts';
 

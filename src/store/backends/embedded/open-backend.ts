@@ -150,6 +150,7 @@ async function serveStore(
     autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
     storeRequestBytesMax: embeddedRequestBytesMax,
     compactEarly: true,
+    isEmbedded: true,
     quotaBytes: options.quotaBytes,
     timeoutMs: openingMsMax,
     ...(signal === undefined ? {} : { signal }),

@@ -1,8 +1,8 @@
 /**
  * The clock anchor: a file in which a member notes how far its wall clock is ahead of cluster time.
  * After a restart, that offset tells what cluster time would be had the cluster never stopped. Only
- * differences on this member's own clock matter, so constant skew has no effect. Backups don't
- * contain it. A self-managing cluster passes the offset on through the record in its bucket.
+ * differences on this member's own clock matter, so constant skew has no effect. A backup passes
+ * the offset on in its header, and a self-managing cluster through the record in its bucket.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -24,8 +24,13 @@ const fileBytesMax = 256;
 const anchorPattern = /^(\S+) (-?\d{1,15})\n$/;
 const anyOwner = '*';
 
-/** The file that holds the store's offset between the wall clock and cluster time. */
-export const storeAnchorPath = 'kv-clock';
+/** The file that holds a group's offset between the wall clock and cluster time. */
+export function anchorPath(group: string): string {
+  return `${group}-clock`;
+}
+
+export const storeGroup = 'kv';
+export const storeAnchorPath = anchorPath(storeGroup);
 
 /** Reads the saved offset between the wall clock and cluster time; undefined if there is none. */
 export function readAnchor(disk: AnchorInit['disk']): Promise<number | undefined> {
@@ -41,10 +46,16 @@ export function readAnchor(disk: AnchorInit['disk']): Promise<number | undefined
  * Writes a clock offset that the next member in this directory will use. @throws QuorateError a
  * disk error
  */
-export function placeAnchor(disk: AnchorInit['disk'], offsetMs: number): Promise<void> {
+export function placeAnchor(
+  disk: AnchorInit['disk'],
+  offsetMs: number,
+  group = storeGroup,
+): Promise<void> {
   const content = new TextEncoder().encode(`${anyOwner} ${offsetMs}\n`);
   return new Promise((resolve, reject) =>
-    disk.writeAtomically(storeAnchorPath, content, (error) => (error ? reject(error) : resolve())),
+    disk.writeAtomically(anchorPath(group), content, (error) =>
+      error ? reject(error) : resolve(),
+    ),
   );
 }
 
