@@ -49,10 +49,10 @@ test('text that is not JSON is damage, and a later format is not', async () => {
     code: 'backup-damaged',
     cause: expect.any(Error),
   });
-  await store({ format: 7 });
+  await store({ format: 99 });
   await expect(records.read()).rejects.toMatchObject({
     code: 'format-too-new',
-    message: expect.stringContaining('format 7'),
+    message: expect.stringContaining('format 99'),
   });
 });
 
