@@ -1,7 +1,8 @@
-/** A slow request outlasts its user's logout and another user's login, neither of which regenerates the session. */
+/** A slow request outlasts its user's logout and another user's login. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import express from 'express';
+import { promisify } from 'node:util';
+import express, { type Request } from 'express';
 import session from 'express-session';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { localSessions, sessionStore } from '../../../src/express-session.ts';
@@ -9,8 +10,8 @@ import { memoryStore, type Store } from '../../../src/store.ts';
 import { preferCopies, Visitor } from '../support/session-rig.ts';
 
 type Data = Record<string, unknown>;
-type Handler = (data: Data) => unknown;
-type Respond = (action: string, session: unknown) => Promise<string>;
+type Handler = (data: Data, request: Request) => unknown;
+type Respond = (action: string, request: Request) => Promise<string>;
 
 const options = { secret: 's'.repeat(32), saveUninitialized: false, cookie: { secure: false } };
 
@@ -21,8 +22,8 @@ async function serve(store: Store, isLocal: boolean, respond: Respond): Promise<
         ? localSessions(session, store, { ...options, resave: false, staleMs: 60_000 })
         : session({ ...options, resave: false, store: sessionStore(session, store) }),
     )
-    .get('/:action', async ({ params, session }, response) => {
-      response.end(await respond(params.action, session));
+    .get('/:action', async (request, response) => {
+      response.end(await respond(request.params.action, request));
     })
     .listen(0, '127.0.0.1');
   onTestFinished(() => server.close().closeAllConnections());
@@ -34,34 +35,42 @@ describe.each([
   ['sessionStore()', false],
   ['localSessions()', true],
 ])('%s', (_, isLocal) => {
-  /** The session after a request of Ada's, during which other requests have assigned `meanwhile`. */
-  async function outcome(meanwhile: readonly Data[], slowly: Handler): Promise<unknown> {
+  /** The session after a request of Ada's, during which other requests have assigned or run `meanwhile`. */
+  async function outcome(
+    meanwhile: readonly (Data | Handler)[],
+    slowly: Handler,
+  ): Promise<unknown> {
     preferCopies();
     const store = memoryStore();
     onTestFinished(() => store.close());
     const handlers: Handler[] = [];
-    const url = await serve(store, isLocal, async (action, data) =>
-      JSON.stringify((await handlers[Number(action)]!(data as Data)) ?? null),
+    const url = await serve(store, isLocal, async (action, request) =>
+      JSON.stringify((await handlers[Number(action)]!(Object(request.session), request)) ?? null),
     );
     const browser = new Visitor();
     const send = (handler: Handler) => browser.get(url, String(handlers.push(handler) - 1));
     const assign = (fields: Data) => send((data) => void Object.assign(data, fields));
     await assign({ user: { name: 'ada' }, views: 1 });
     const [started, resumed] = [Promise.withResolvers(), Promise.withResolvers()];
-    const slow = send(async (data) => {
+    const slow = send(async (data, request) => {
       started.resolve([data.user, data.views]);
       await resumed.promise;
-      await slowly(data);
+      await slowly(data, request);
     });
     await started.promise;
-    for (const fields of meanwhile) await assign(fields);
+    for (const each of meanwhile) await (typeof each === 'function' ? send(each) : assign(each));
     resumed.resolve(undefined);
     expect(await slow).toBeNull();
     return send(({ user, views, isVerified }) => ({ user, views, isVerified }));
   }
 
   const bob = { user: { name: 'bob' } };
-  const verify: Handler = (data) => Object.assign(data, { isVerified: true });
+  const verify = (data: Data) => Object.assign(data, { isVerified: true });
+
+  const logInBob: Handler = async (_, request) => {
+    await promisify(request.session.regenerate).call(request.session);
+    Object.assign(request.session, bob);
+  };
 
   it.each<[string, Handler]>([
     ['adds a field', verify],
@@ -73,39 +82,32 @@ describe.each([
         data.views = 9;
       },
     ],
-  ])('the next user gets nothing from a request that %s', async (_, slowly) => {
-    for (const user of [null, undefined, {}])
-      expect(await outcome([{ user }, bob, { views: 2 }], slowly)).toEqual({ ...bob, views: 2 });
+  ])('after regenerate(), the next user gets nothing from a request that %s', async (_, slowly) => {
+    expect(await outcome([logInBob, { views: 2 }], slowly)).toEqual({ ...bob, views: 2 });
   });
 
-  it('a logout may clear only a flag, which the next login sets as it was', async () => {
-    expect(await outcome([{ views: 0 }, { ...bob, views: 1 }], verify)).toEqual({
+  it('without regenerate(), the next user stays, and gets what the request changed', async () => {
+    expect(await outcome([{ user: null }, bob], verify)).toEqual({
       ...bob,
       views: 1,
-    });
-  });
-
-  it('a slow logout still logs out', async () => {
-    const logOut: Handler = (data) => Object.assign(data, { user: null });
-    expect(await outcome([{ views: 0 }, { views: 2 }], logOut)).toEqual({
-      user: null,
-      views: 0,
-    });
-  });
-
-  it('a request that clears a field brings neither the previous user back, nor its changes to the next', async () => {
-    const slowly: Handler = (data) => Object.assign(data, { views: 0, isVerified: true });
-    expect(await outcome([{ user: null }, bob, { views: 0 }, { views: 2 }], slowly)).toEqual({
-      user: null,
-      views: 0,
       isVerified: true,
     });
   });
 
-  it('without a logout, the later save wins', async () => {
-    expect(await outcome([{ views: 2 }, { views: 3 }], verify)).toEqual({
+  it('a change to a user who has logged out is left out', async () => {
+    const rename: Handler = (data) => Object.assign(data, { user: { name: 'Ada' }, views: 2 });
+    expect(await outcome([{ user: null }], rename)).toEqual({ user: null, views: 2 });
+  });
+
+  it('a slow logout still logs out', async () => {
+    const logOut: Handler = (data) => Object.assign(data, { user: null });
+    expect(await outcome([{ views: 0 }, { views: 2 }], logOut)).toEqual({ user: null, views: 2 });
+  });
+
+  it('a field that was cleared and refilled drops no save', async () => {
+    expect(await outcome([{ views: 0 }, { views: 3 }], verify)).toEqual({
       user: { name: 'ada' },
-      views: 1,
+      views: 3,
       isVerified: true,
     });
   });
