@@ -295,7 +295,7 @@ const upsert = (queue: Untyped, id: string) =>
 export const schedules = suite({
   quorate: ({ store }) => ({
     store,
-    schedules: store.queue('due', undefined, { schedules: true }).schedules,
+    schedules: store.queue('due').schedules,
   }),
   redis: (context) => bullQueue('due', context),
   // A cron expression for each would take BullMQ minutes.

@@ -1,5 +1,5 @@
 /**
- * What each release added to the log and the wire, by name. Code asks `has('rescheduling')` of its view,
+ * What each release added to the log and the wire, by name. Code asks `has('kept-ids')` of its view,
  * engine or cluster, and never for a release, so that a check says what it protects.
  *
  * Only a release's level is stored and sent (`features.ts`), so a name can be changed freely. Moving one
@@ -80,10 +80,10 @@ export const oldBehaviours = {
     'versioned-hooks',
     'waiting-for-newer-code',
   ],
+  'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
 } as const;
 
 const behaviours = {
-  'release-0.8': ['freed-counters', 'rescheduling', 'yielding-events'],
   'release-0.9': [
     'cache-keys',
     'exact-results',

@@ -74,13 +74,13 @@ export function hasRelease(features: ReadonlySet<string>, release: Release): boo
 export const latestRelease = releases.at(-1)!;
 
 /** The oldest release that may run beside this one. Each release raises it by one. */
-export const oldestPeerRelease: Release = 'release-0.8';
+export const oldestPeerRelease: Release = 'release-0.9';
 
 /**
  * The lowest level at which this release serves: that of its oldest peer, during that one's rollback
  * window. Older data is lifted when it opens. Each release raises it by one.
  */
-export const minimumLevel: Release = 'release-0.7';
+export const minimumLevel: Release = 'release-0.8';
 
 /** Whether `release` is `other`, or came before it. */
 export function isAtMost(release: Release, other: Release): boolean {

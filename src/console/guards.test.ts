@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import type { HttpRequest } from '../ports/http.ts';
 import { rejectionOf } from './guards.ts';
-import { callType } from './protocol.ts';
 
 const json = { 'content-type': 'application/json' };
 
@@ -40,12 +39,6 @@ it('behind a proxy that changes the host, accepts a known origin that the browse
   expect(from('https://shop.example:8443', 'same-origin')).toBeUndefined();
   expect(from('https://shop.example:8443', 'same-site')).toContain('not allowed');
   expect(from('https://evil.example', 'same-origin')).toContain('Host header');
-});
-
-it('tells a page of another release to reload', () => {
-  const headers = { ...json, 'user-agent': 'Mozilla/5.0' };
-  expect(asked({ headers })).toContain('reload');
-  expect(asked({ headers: { ...headers, 'content-type': callType } })).toBeUndefined();
 });
 
 it('allows cross-site navigation but rejects other cross-site requests', () => {

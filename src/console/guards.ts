@@ -32,9 +32,6 @@ export function rejectionOf(request: HttpRequest, hostNames: HostNames): string 
   const type = String(headers['content-type']);
   if (method === 'POST' && type !== callType && !/^application\/json\b/.test(type))
     return wrongCallType;
-  // A page of release 0.8 would misread the responses, and show its last update as current.
-  if (method === 'POST' && type !== callType && /^Mozilla\//.test(String(headers['user-agent'])))
-    return 'this page is from another release: reload it';
   return undefined;
 }
 

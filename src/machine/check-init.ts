@@ -19,7 +19,6 @@ const known = {
   prefill: 'boolean',
   changed: 'list',
   changesKeptMax: 'number',
-  strict: [true],
   retired: 'list',
 };
 

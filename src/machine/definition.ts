@@ -60,8 +60,6 @@ export interface MachineInit<
   readonly changed?: readonly (keyof Commands & string)[];
   /** How many recent commands are retained for `changes()`. Default 1,000. */
   readonly changesKeptMax?: number;
-  /** @hidden Has no effect: every machine is strict. Default true. */
-  readonly strict?: true;
   /**
    * Fields that were removed on purpose, and not renamed. A group's new version deletes their data after
    * `migrate`, and `store.machine()` ignores it. Default: none.

@@ -48,7 +48,6 @@ export async function changeItem(
   action: ItemAction,
   { id, seen, ...retry }: Target,
 ): Promise<boolean> {
-  if (action === 'run-now') await executor.cluster.require('rescheduling', 'Run now', {});
   if (seen !== undefined && !executor.cluster.has('item-stamps')) {
     // The rules take no stamp during a rollback window, so compare it just before.
     const { value: item } = await executor.run(getItem, { queue, id });

@@ -95,7 +95,7 @@ const handles: Record<string, (use: Use) => unknown> = {
   Queue: the(store.queue('q')),
   Tenant: the(store.queue('q').tenant('t')),
   Workflow: the(store.workflow('w')),
-  Schedules: the(store.queue('q', json(), { schedules: true }).schedules),
+  Schedules: the(store.queue('q').schedules),
   ItemRun: inRun((run) => run),
   WorkflowRun: inRun((run) => run),
   Writes: inRun((run) => run.writes),

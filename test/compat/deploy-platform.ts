@@ -1,4 +1,4 @@
-/** Deploys this build (`new`), the latest release (`old`), 0.7 (`older`) and 0.6 (`oldest`) on one bucket. */
+/** Deploys this build (`new`), the latest release (`old`), 0.8 (`older`) and 0.7 (`oldest`) on one bucket. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,8 +22,8 @@ const { secret } = access;
 
 export async function platform(context: TestContext) {
   const checkouts = {
-    oldest: await releasedCheckout(context, 'c5ea54b4'),
-    older: await releasedCheckout(context, '01d60b18'),
+    oldest: await releasedCheckout(context, '01d60b18'),
+    older: await releasedCheckout(context, '5f9d711c'),
     old: await releasedCheckout(context, latestRelease),
     new: root,
   };
@@ -84,13 +84,13 @@ export async function platform(context: TestContext) {
     const env = { ...process.env, QUORATE_SECRET: secret };
     return (await promisify(execFile)(process.execPath, command, { env })).stdout;
   };
-  /** Moves the start of the window of release 0.8 back. */
+  /** Moves the start of the window of release 0.9 back. */
   const backdate = async (byMs: number) => {
     const { bucket: objects } = await openBucket(bucket);
     const { bytes, version } = (await objects.get(recordKey))!;
     const record = JSON.parse(Buffer.from(bytes).toString());
     record.laterUpgrades.find(
-      ({ release }: { release: string }) => release === 'release-0.8',
+      ({ release }: { release: string }) => release === 'release-0.9',
     ).sinceMs -= byMs;
     await objects.swap(recordKey, Buffer.from(JSON.stringify(record)), version);
   };

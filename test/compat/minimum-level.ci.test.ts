@@ -1,4 +1,4 @@
-/** What happens beside releases before 0.8, and below the minimum level. */
+/** What happens beside releases before 0.9, and below the minimum level. */
 import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -14,11 +14,11 @@ const mismatch = (step: string) => ({
   code: 'version-mismatch',
   message: expect.stringContaining(step),
 });
-const tooOld = mismatch('upgrade every process to 0.8 first');
+const tooOld = mismatch('upgrade every process to 0.9 first');
 const tooLow = mismatch('quorate finalize --release');
 
 test.for([{}, { recover: 'auto' }, { role: 'client' }])(
-  'a new replica with %j fails beside live members of 0.7, and leaves their bucket alone',
+  'a new replica with %j fails beside live members of 0.8, and leaves their bucket alone',
   async (cluster, context) => {
     const { open, record, bucket } = await platform(context);
     const shared = 'recover' in cluster ? cluster : {};
@@ -33,7 +33,7 @@ test.for([{}, { recover: 'auto' }, { role: 'client' }])(
   },
 );
 
-test('a new replica does not restore the bucket of live members of 0.7 whose lease stands still', async (context) => {
+test('a new replica does not restore the bucket of live members of 0.8 whose lease stands still', async (context) => {
   const { open, record, bucket, folder } = await platform(context);
   const cluster = { recover: 'auto' };
   await (await open('older', cluster)).flush();
@@ -55,17 +55,17 @@ test('a new replica does not restore the bucket of live members of 0.7 whose lea
   expect(await record(copy)).toEqual(before);
 });
 
-test('a replica of 0.7 fails beside new members, also at the level of 0.7', async (context) => {
+test('a replica of 0.8 fails beside new members, also at the level of 0.8', async (context) => {
   const { open, status } = await platform(context);
   await (await open('older')).close();
   const store = await open('new');
-  expect((await status())?.release).toBe('0.7');
+  expect((await status())?.release).toBe('0.8');
   for (const cluster of [{}, { role: 'client' }])
     await expect(open('older', cluster)).rejects.toMatchObject(tooOld);
   expect(await store.counter('n').add()).toBe(1);
 });
 
-test('a member that restarts with the new release among members of 0.7 fails, and can go back', async (context) => {
+test('a member that restarts with the new release among members of 0.8 fails, and can go back', async (context) => {
   const { entry, folder } = await platform(context);
   const peers = (await freePorts(3)).map((port, at) => ({
     name: `m${at}`,
@@ -90,7 +90,7 @@ test('a member that restarts with the new release among members of 0.7 fails, an
   expect(await (await open('older', 'm0')).counter('starts').get()).toBe(4);
 });
 
-test('a rolling deploy at the level of 0.6 fails harmlessly, and works after finalize --release', async (context) => {
+test('a rolling deploy at the level of 0.7 fails harmlessly, and works after finalize --release', async (context) => {
   const { open, status, deadline, cli } = await platform(context);
   await (await open('oldest')).close();
   const old = await open('old');
@@ -98,7 +98,7 @@ test('a rolling deploy at the level of 0.6 fails harmlessly, and works after fin
   const untilMs = await deadline();
   for (const cluster of [{}, { role: 'client' }])
     await expect(open('new', cluster)).rejects.toMatchObject(tooLow);
-  expect(await status()).toMatchObject({ release: '0.6', rollback: { untilMs }, roles: [{}] });
+  expect(await status()).toMatchObject({ release: '0.7', rollback: { untilMs }, roles: [{}] });
   expect(await old.counter('n').add()).toBe(2);
 
   await cli('old', 'finalize', '--release');
@@ -107,12 +107,12 @@ test('a rolling deploy at the level of 0.6 fails harmlessly, and works after fin
   expect(await upgraded.counter('n').add()).toBe(3);
 });
 
-test('a store at the level of 0.6 is lifted past 0.7 once its members have stopped', async (context) => {
+test('a store at the level of 0.7 is lifted past 0.8 once its members have stopped', async (context) => {
   const { open, status } = await platform(context);
   for (const [at, build] of (['oldest', 'old', 'new', 'old'] as const).entries()) {
     const store = await open(build);
     expect(await store.counter('starts').add()).toBe(at + 1);
-    if (build === 'new') expect(await status()).toMatchObject({ release: '0.8', rollback: {} });
+    if (build === 'new') expect(await status()).toMatchObject({ release: '0.9', rollback: {} });
     await store.close();
   }
 });

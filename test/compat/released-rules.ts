@@ -12,4 +12,6 @@ export const releasedRules: Readonly<Record<string, readonly string[]>> = {
   'release-0.6': `claim-lost queue-lane-ready run-defer`.split(/\s+/),
   'release-0.7': `map-list send-or-start`.split(/\s+/),
   'release-0.8': `cache-free reschedule`.split(/\s+/),
+  'release-0.9': `cache-drop cache-get cache-set output-append output-open output-read
+    steps-running`.split(/\s+/),
 };

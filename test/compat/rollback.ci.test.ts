@@ -15,7 +15,7 @@ const { secret } = access;
 const windowMs = 3 * 86_400_000;
 
 const deploys = sized({ short: [3], full: [1, 3, 6, 10] }).flatMap((size) =>
-  (['0.7', '0.8'] as const).flatMap((level) => [
+  (['0.8', '0.9'] as const).flatMap((level) => [
     [size, level, 'by rolling deploy'] as const,
     [size, level, 'from zero'] as const,
   ]),
@@ -25,7 +25,7 @@ test.for(deploys)(
   '%i replicas under load at level %s upgrade, roll back and upgrade %s',
   async ([size, level, how], context) => {
     const { open, deadline, status } = await platform(context);
-    if (level === '0.7') await (await open('older')).close();
+    if (level === '0.8') await (await open('older')).close();
     const load = new StoreLoad();
     let started = 0;
     const start = (count: number, build: Build) =>
@@ -60,8 +60,8 @@ test.for(deploys)(
       if (build === 'new') deadlines.push(await deadline());
       expect((await status())?.release).toBe(level);
     }
-    // At level 0.7, the deadline is that of the window of 0.8, which these deploys leave open.
-    if (level === '0.7') expect(deadlines[1]).toBe(deadlines[0]);
+    // At level 0.8, the deadline is that of the window of 0.9, which these deploys leave open.
+    if (level === '0.8') expect(deadlines[1]).toBe(deadlines[0]);
     else expect(deadlines[1]).toBeGreaterThan(deadlines[0]!);
     await Promise.all(replicas.map(({ run }) => run.stop()));
     await load.audit(replicas[0]!.store);
@@ -95,7 +95,7 @@ function workOnPayments(store: Store, keys: Set<string>, pays: boolean) {
   return { flow, jobs };
 }
 
-test('runs and items of 0.6 keep their keys through an upgrade, a rollback to 0.8 and the end of the window', async (context) => {
+test('runs and items of 0.7 keep their keys through an upgrade, a rollback to 0.9 and the end of the window', async (context) => {
   const { open } = await platform(context);
   const ids = ['plain', 'map', 'loop', 'pushes', 'inbox'];
   const stages: [Build, object][] = [
@@ -144,10 +144,10 @@ test('the deadline survives new replicas and a restore, and then ends the window
   const second = await open('new');
   const printed = await cli('new', 'status');
   expect(printed).toMatch(/^NAME.* ADDRESS +HOST +PID +DIRECTORY$/m);
-  expect(printed).toContain(`0.8; a rollback is possible until ${new Date(untilMs).toISOString()}`);
+  expect(printed).toContain(`0.9; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
-  await until('the end of the window', async () => (await status())?.release === '0.9');
+  await until('the end of the window', async () => (await status())?.release === '0.10');
   expect(await status()).not.toHaveProperty('rollback');
 });
 
@@ -201,7 +201,7 @@ test('an open window survives the next upgrade, and ends by itself at its own de
   await replica.close();
   await backdate(windowMs);
   replica = await open('new');
-  await until('the end of the older window', async () => (await status())?.release === '0.8');
+  await until('the end of the older window', async () => (await status())?.release === '0.9');
   expect(await deadline()).toBeGreaterThanOrEqual(deployedMs + windowMs);
   await replica.close();
   await expect(open('older')).rejects.toMatchObject({ code: 'version-mismatch' });
@@ -213,7 +213,7 @@ test('a replica with rollbackWindowMs: 0 ends the window before it is ready', as
   await (await open('old')).close();
   await open('new');
   await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.9');
+  expect((await status())?.release).toBe('0.10');
 });
 
 test('after finalize --release, the older release runs only as a client', async (context) => {
@@ -235,14 +235,14 @@ test('after finalize --release, the older release runs only as a client', async 
   };
   const abort = new AbortController();
   const waiting = open('old', {}, { logger, signal: abort.signal });
-  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.9 or newer')));
+  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.10 or newer')));
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'aborted' });
 
   await upgraded.close();
   await expect(open('old')).rejects.toMatchObject({ code: 'version-mismatch' });
   await open('new');
-  expect((await status())?.release).toBe('0.9');
+  expect((await status())?.release).toBe('0.10');
   expect(await client.counter('n').add()).toBe(2);
 });
 
@@ -251,7 +251,7 @@ test('a new cluster has no window, and an older member cannot claim its backup',
   const member = await (await entry('new', 'index')).openMember(optionsOf({}));
   onTestFinished(() => member.close());
   await member.ready();
-  expect((await member.clusterStatus()).release).toBe('0.9');
+  expect((await member.clusterStatus()).release).toBe('0.10');
   await member.close();
   await expect((await entry('old', 'index')).openMember(optionsOf({}))).rejects.toMatchObject({
     code: 'format-too-new',

@@ -57,7 +57,8 @@ export async function writeAll(checkout, target) {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const [, , checkout, target = path.join(import.meta.dirname, 'written/0.1')] = process.argv;
+  const [, , checkout, given] = process.argv;
   if (checkout === undefined) throw new Error('which built checkout?');
+  const target = given ?? path.join(import.meta.dirname, 'written', path.basename(checkout));
   await writeAll(path.resolve(checkout), path.resolve(target));
 }

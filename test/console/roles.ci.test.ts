@@ -73,7 +73,7 @@ test.each([
     await row(page, markup).getByText('Voter').waitFor();
     await shows(page, 'Clients', '1');
     await shows(page, 'Failures tolerated', '0');
-    await shows(page, 'Release level', '0.9');
+    await shows(page, 'Release level', '0.10');
     await page.getByText('Prefix <b>cache/').waitFor();
     await page.getByText('The cluster stops if one more voter fails.').waitFor();
     expect(await page.getByRole('link', { name: 'Access' }).count()).toBe(0);

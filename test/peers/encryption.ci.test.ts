@@ -150,7 +150,7 @@ test('rejects plain text that follows an offer to encrypt', async () => {
   await until('the reason', () => lines.some((line) => line.includes('agreed on TLS')));
 });
 
-test('clients and members of 0.8 connect in plain text', async (context) => {
+test('a peer that offers no encryption is rejected, before it is sent any value', async (context) => {
   const checkout = await releasedCheckout(context, '5f9d711c');
   const load = (name: string) =>
     import(pathToFileURL(path.join(checkout, `dist/src/${name}.js`)).href);
@@ -160,7 +160,8 @@ test('clients and members of 0.8 connect in plain text', async (context) => {
     [released, current],
   ]) {
     const { address, seen } = await relay((await member({}, listener)).port);
-    await client(address, secret, dialer).put('key', 'reset code');
-    expect(seen().includes('reset code')).toBe(true);
+    const putting = client(address, secret, dialer).put('key', 'reset code', { timeoutMs: 2_000 });
+    await expect(putting).rejects.toThrow();
+    expect([seen().length > 0, seen().includes('reset code')]).toEqual([true, false]);
   }
 });

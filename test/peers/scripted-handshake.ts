@@ -46,7 +46,7 @@ export const helloOf = (changes: Partial<Hello> = {}): Uint8Array =>
     secret: false,
     encrypts: false,
     callsOnly: false,
-    features: ['release-0.8', 'later'],
+    features: ['release-0.9', 'later'],
     nonce: new Uint8Array(16).fill(3),
     ...changes,
   });

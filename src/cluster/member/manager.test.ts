@@ -182,10 +182,10 @@ test('every replica is admitted if the leader is unmanaged', async (rig) => {
   );
 });
 
-test('an applicant of a release before 0.8 is rejected with the upgrade step', async (rig) => {
+test('an applicant of a release before 0.9 is rejected with the upgrade step', async (rig) => {
   const { send } = managing(rig, follower(rig), noBucket);
-  const application = applicationOf({ releases: ['release-0.7'] });
-  await fails(send(application), 'version-mismatch: …upgrade every process to 0.8 first');
+  const application = applicationOf({ releases: ['release-0.8'] });
+  await fails(send(application), 'version-mismatch: …upgrade every process to 0.9 first');
 });
 
 test('a member stops if the coordinator holds the level below the minimum', async (rig) => {

@@ -63,14 +63,14 @@ test('fences and restores a cluster whose lease it has watched expire', async (r
   rig.expectLog('error: the cluster of epoch 1 lost its quorum…Writes after… source=backup');
 });
 
-test('never replaces a cluster while a member of a release before 0.8 responds', async (rig) => {
+test('never replaces a cluster while a member of a release before 0.9 responds', async (rig) => {
   const remote = await watching(rig);
   remote.respond = () => {
     throw olderReleaseError('member 2');
   };
   expect(await stateAfter(rig, 5_000)).toBe('running');
   expect(rig.record?.lease?.isRevoked).toBeUndefined();
-  rig.expectLog('warn: …cannot recover the store yet: member 2 runs a Quorate release before 0.8');
+  rig.expectLog('warn: …cannot recover the store yet: member 2 runs a Quorate release before 0.9');
 });
 
 const lasting = (durationMs: number) => ({ lease: { ...lease, durationMs } });

@@ -65,17 +65,17 @@ function withOldData(
 }
 
 test('data below the minimum level is lifted past it, without the absent member', () => {
-  expect(withOldData('release-0.2').proposed).toEqual(['release-0.8']);
-  expect(withOldData('release-0.7').proposed).toEqual(['release-0.8']);
-  expect(withOldData('release-0.8').proposed).toEqual([]);
-  expect(withOldData('release-0.2', { hasMinimumLevel: true }).proposed).toEqual(['release-0.7']);
+  expect(withOldData('release-0.2').proposed).toEqual(['release-0.9']);
+  expect(withOldData('release-0.8').proposed).toEqual(['release-0.9']);
+  expect(withOldData('release-0.9').proposed).toEqual([]);
+  expect(withOldData('release-0.2', { hasMinimumLevel: true }).proposed).toEqual(['release-0.8']);
 });
 
 test('a leader stops instead of ending the window of the previous release', () => {
-  const { proposed, stop } = withOldData('release-0.7', { isMixed: true });
+  const { proposed, stop } = withOldData('release-0.8', { isMixed: true });
   expect(proposed).toEqual([]);
   expect(stop).toHaveBeenCalledWith(expect.objectContaining({ code: 'version-mismatch' }));
-  expect(withOldData('release-0.8', { isMixed: true }).stop).not.toHaveBeenCalled();
+  expect(withOldData('release-0.9', { isMixed: true }).stop).not.toHaveBeenCalled();
 });
 
 test('an older member stops this one only at its start, and only at a level that the older one runs', () => {
@@ -86,7 +86,7 @@ test('an older member stops this one only at its start, and only at a level that
     features.metOlderMember(olderReleaseError('member 2'));
     return stop.mock.calls.length > 0;
   };
-  expect([stops('release-0.8', 0), stops('release-0.8', 3), stops('release-0.9', 0)]).toEqual([
+  expect([stops('release-0.9', 0), stops('release-0.9', 3), stops('release-0.10', 0)]).toEqual([
     true,
     false,
     false,

@@ -56,8 +56,8 @@ describe('handshake rejections', () => {
   );
 
   test('a member that lacks a required feature is rejected, even on an established link', () => {
-    const feature = 'release-0.9';
-    const { network, a, b } = meet({ features: ['release-0.8'] });
+    const feature = 'release-0.10';
+    const { network, a, b } = meet({ features: ['release-0.9'] });
     expect([a.peers.allKnow([1], feature), a.peers.allKnow([1, 2], feature)]).toEqual([
       true,
       false,
@@ -71,13 +71,13 @@ describe('handshake rejections', () => {
     expect(b.told.refusals[0]?.message).toContain(feature);
   });
 
-  test.each([[[]], [['release-0.6', 'release-0.7']]])(
-    'a member of a release before 0.8 is rejected with the upgrade step (%j)',
+  test.each([[[]], [['release-0.7', 'release-0.8']]])(
+    'a member of a release before 0.9 is rejected with the upgrade step (%j)',
     (features) => {
       const { a, b } = meet({ features });
       expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, false]);
       expect(new Set(codes(b))).toContain('version-mismatch by peer');
-      expect(b.told.refusals[0]?.message).toContain('upgrade every process to 0.8 first');
+      expect(b.told.refusals[0]?.message).toContain('upgrade every process to 0.9 first');
     },
   );
 

@@ -19,7 +19,7 @@
  *
  * With a secret and without the user's `tls`, both hellos offer encryption, and the rest runs over TLS
  * with a generated certificate. Nobody verifies that, but the proofs cover it, so a relay that shows its
- * own fails them. So does one that removes an offer. Only a peer of release 0.8 makes none.
+ * own fails them. A peer that makes no offer is rejected.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
@@ -274,6 +274,8 @@ export class Handshake {
   }
 
   #checkMember(link: Link, hello: Hello): void {
+    if (this.#encrypts(link) && !hello.encrypts)
+      throw olderReleaseError('a peer that offers no encryption');
     const names = link.certifiedNames;
     const isNonMember = hello.member === NO_MEMBER || this.self.member === NO_MEMBER;
     // An unknown member is acceptable on a link that we dialed, or on one for Raft. After being

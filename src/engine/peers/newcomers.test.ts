@@ -50,9 +50,9 @@ describe('a peer that joined the cluster while the local member was offline', ()
   });
 
   test('can use its existing link as soon as the local membership includes it', () => {
-    const { network, a, b } = returning({}, { features: ['release-0.8'] });
+    const { network, a, b } = returning({}, { features: ['release-0.9'] });
     a.peers.setPeers(recordsOf([1, 2]));
-    expect([a.peers.isUp(2), a.peers.allKnow([2], 'release-0.8')]).toEqual([true, true]);
+    expect([a.peers.isUp(2), a.peers.allKnow([2], 'release-0.9')]).toEqual([true, true]);
     send(network, b, message(2, 1));
     send(network, a, message(1, 2));
     expect([a.told.messages, b.told.messages]).toEqual([

@@ -17,13 +17,10 @@ export interface StoreOptions {
    * Default: 90% of the process's heap limit.
    */
   readonly pendingBytesMax?: number;
-  /** Every store rejects unknown and invalid options. Default true. @hidden */
-  readonly strict?: true;
 }
 
 export const storeOptionNames: NamesOf<StoreOptions> = {
   timeoutMs: 'number',
   sessionTtlMs: 'number',
   pendingBytesMax: 'number',
-  strict: [true],
 };

@@ -79,8 +79,6 @@ export interface QueueOptions<Chunk = unknown, GivenChunk = unknown> {
   readonly output?: FormatLike<Chunk, GivenChunk>;
   /** Retention of the outputs of finished items. Default 24 hours, within an eighth of the quota for all queues. */
   readonly keepOutput?: Retention;
-  /** Has no effect: every queue has `schedules`. Default true. @hidden */
-  readonly schedules?: true;
 }
 
 /** The limits of one tenant in one queue, across all instances. Infinity lifts a limit. */
@@ -142,7 +140,6 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   keepFailed: retentionNames,
   output: true,
   keepOutput: retentionNames,
-  schedules: [true],
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
   delayMs: 'number',

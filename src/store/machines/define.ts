@@ -37,7 +37,7 @@ export function machine<
 >(
   init: Pick<
     MachineInit<Shape, Commands, Queries, Schemas>,
-    'state' | 'inputs' | 'commands' | 'queries' | 'strict' | 'retired'
+    'state' | 'inputs' | 'commands' | 'queries' | 'retired'
   >,
 ): MachineDefinition<Shape, Commands, Queries, Schemas> {
   const definition = new MachineDefinition<Shape, Commands, Queries, Schemas>(init);

@@ -352,7 +352,7 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
   /**
    * Changes when a waiting or delayed item is due, also during a backoff. It keeps everything else.
    * @returns false if the item is unknown, finished, running, sleeping, between steps or waiting for newer code
-   * @throws QuorateError `invalid-config`, and `native-store-required` until the rollback window has ended
+   * @throws QuorateError `invalid-config`, `native-store-required`
    */
   async reschedule(id: string, options: RescheduleOptions): Promise<boolean> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();

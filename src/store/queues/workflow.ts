@@ -22,8 +22,6 @@ export interface WorkflowOptions<Chunk = unknown, GivenChunk = unknown>
   extends QueueOptions<Chunk, GivenChunk> {
   /** How long one attempt of a step may take. Default: `visibilityMs`, restarted by `run.progress()`. */
   readonly timeoutMs?: number;
-  /** A mismatch always fails the run. Default `'fail'`. @hidden */
-  readonly onMismatch?: 'fail';
 }
 
 /** The result of `run.race()`: the key of the branch that settled first, and what it returned. */
@@ -119,12 +117,8 @@ export class Workflow<
     format: FormatLike<Value, Given>,
     options: WorkflowOptions,
   ) {
-    options = readOptions(options, {
-      ...queueOptionNames,
-      timeoutMs: 'number',
-      onMismatch: ['fail'],
-    });
-    const { timeoutMs, onMismatch: _, ...queueOptions } = options;
+    options = readOptions(options, { ...queueOptionNames, timeoutMs: 'number' });
+    const { timeoutMs, ...queueOptions } = options;
     checkNumber('timeoutMs', timeoutMs, { min: 1 });
     super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs });
   }

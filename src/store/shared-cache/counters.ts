@@ -156,13 +156,12 @@ export class Counters {
     }
   }
 
-  /** Deletes the counters, if the cluster can. Deleting those of tags invalidates every value again. */
+  /** Deletes the counters. Deleting those of tags invalidates every value again. */
   async free(limits: Limits): Promise<void> {
     const { executor } = this.#windows.writes;
     const { head, counterPrefix } = this.#layout;
     for (let hasMore = this.arePerKey; hasMore;)
       hasMore = await executor.runFor('value', dropCacheKeys, counterPrefix, limits);
-    if (!executor.cluster.has('freed-counters')) return;
     for await (const counters of this.#list(counterPrefix, freedPerCall, limits))
       await executor.run(freeCounters, { head, counters }, limits, [this.#headValue()]);
   }

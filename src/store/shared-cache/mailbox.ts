@@ -21,7 +21,7 @@ const shapes = [
     found: is.list(is.tuple(stamp, is.text, is.list(is.text), is.finite, is.text, is.count)),
     missing: is.list(stamp),
   }),
-  is.object({ from, type: is.oneOf(['ask', 'none', 'inherited']), stamp }),
+  is.object({ from, type: is.oneOf(['ask', 'inherited']), stamp }),
   is.object({ from, type: is.oneOf(['roll-call', 'bye']) }),
   is.object({ from, type: is.oneOf(['here']), startedAtMs: is.finite }),
   // A value's first message, and the rest of its bytes.

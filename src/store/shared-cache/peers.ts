@@ -2,8 +2,8 @@
  * Moves values between processes, which affects only the hit rate: a stamp never changes its meaning.
  * Each process answers for the stamps of its own writers, and of those that it inherits from a closing one.
  *
- * Fetches that begin together travel in one `ask-many`, and small values return in one `values`. Release 0.8
- * knows neither, and ignores the bytes of an `ask`. So a byte there invites `values`, which invites `ask-many`.
+ * Fetches that begin together travel in one `ask-many`, and small values return in one `values`. Release 0.9
+ * sends its first fetches as single `ask`s.
  */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
@@ -26,7 +26,6 @@ const routesMax = 10_000;
 const assemblyMsMax = 10_000;
 const confirmationMs = 500;
 const handOverRoundsMax = 5;
-const readsBatches = Uint8Array.of(1);
 
 /** How to reach a writer. A `silent` one has let a fetch time out, so nobody waits until it answers a probe. */
 type Route = { readonly process: string } | 'silent' | 'probing';
@@ -59,8 +58,6 @@ export class Peers {
   readonly #fetches = new Map<number, Fetch>();
   /** The fetches that leave in the next microtask, by writer. */
   readonly #unsent = new Map<number, Fetch[]>();
-  /** The processes that have sent `values`. */
-  readonly #batching = new Set<string>();
   /** The value that each process is in the middle of sending. */
   readonly #assemblies = new Map<string, Assembly>();
   #lastStamp = serialsPerWriter - 1;
@@ -145,10 +142,8 @@ export class Peers {
     this.#unsent.delete(writer);
     const route = this.#routes.get(writer);
     const all = fetches.map(({ stamp }) => stamp);
-    if (this.#batching.has(to))
-      for (const stamps of partsOf(all, partSize))
-        void this.mailbox.send(to, { type: 'ask-many', stamps });
-    else for (const stamp of all) void this.mailbox.send(to, { type: 'ask', stamp }, readsBatches);
+    for (const stamps of partsOf(all, partSize))
+      void this.mailbox.send(to, { type: 'ask-many', stamps });
     const ended = new CancelController();
     void Promise.all(fetches.map(({ entry }) => entry.promise)).then(() => ended.fire(undefined));
     await waitForPeer(this.#core, this.#waitMs, ended);
@@ -175,13 +170,11 @@ export class Peers {
     this.#roster.heard(message);
     switch (message.type) {
       case 'ask':
-        return this.#answer(from, [message.stamp], bytes.length > 0);
+        return this.#answer(from, [message.stamp]);
       case 'ask-many':
-        return this.#answer(from, message.stamps, true);
+        return this.#answer(from, message.stamps);
       case 'values':
         return this.#addValues(message, bytes);
-      case 'none':
-        return this.#answered(from, message.stamp, undefined);
       case 'inheritance':
         this.#ownWriters.add(writerOf(message.stamp));
         return this.#beginValue(message, bytes);
@@ -203,8 +196,6 @@ export class Peers {
   }
 
   #addValues({ from, found, missing }: Extract<Message, { type: 'values' }>, bytes: Uint8Array) {
-    if (this.#batching.size >= routesMax) this.#batching.clear();
-    this.#batching.add(from);
     for (const stamp of missing) this.#answered(from, stamp, undefined);
     let at = 0;
     for (const [stamp, key, tags, expiresAtMs, proof, length] of found) {
@@ -262,7 +253,7 @@ export class Peers {
   }
 
   /** Answers take turns. A value whose `set()` is pending gets a later one, so that it holds up no other. */
-  #answer(to: string, stamps: readonly number[], isBatched: boolean): void {
+  #answer(to: string, stamps: readonly number[]): void {
     const lateMs = this.#core.clock.monotonicMs() + this.#waitMs;
     const own = stamps.filter((stamp) => this.#ownWriters.has(writerOf(stamp)));
     const byPendingSet = Map.groupBy(own, (stamp) => {
@@ -271,16 +262,12 @@ export class Peers {
     });
     for (const [pending, group] of byPendingSet)
       void Promise.resolve(pending).then(() => {
-        this.#turn = this.#turn.then(() => this.#reply(to, group, { lateMs, isBatched }));
+        this.#turn = this.#turn.then(() => this.#reply(to, group, lateMs));
       });
   }
 
   /** A value whose caller has stopped waiting meanwhile is not worth its bytes. */
-  async #reply(
-    to: string,
-    stamps: readonly number[],
-    { lateMs, isBatched }: { readonly lateMs: number; readonly isBatched: boolean },
-  ): Promise<void> {
+  async #reply(to: string, stamps: readonly number[], lateMs: number): Promise<void> {
     const found: Proven[] = [];
     const missing: number[] = [];
     let foundBytes = 0;
@@ -293,13 +280,12 @@ export class Peers {
       const isLate = this.#core.clock.monotonicMs() > lateMs;
       const entry = isLate ? undefined : await this.#liveEntry(this.#entries.peek(stamp));
       if (entry === undefined) {
-        if (isBatched) missing.push(stamp);
-        else void this.mailbox.send(to, { type: 'none', stamp });
+        missing.push(stamp);
         continue;
       }
       const size = sizeOf(entry);
       if (foundBytes + size > partBytes) await flush();
-      if (isBatched && size <= partBytes) {
+      if (size <= partBytes) {
         found.push(entry);
         foundBytes += size;
       } else await this.#give(to, 'value', entry);

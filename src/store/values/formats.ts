@@ -4,7 +4,6 @@ import { withoutByteOrderMark } from '../../base/byte-order-mark.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
-import { readOptions } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { parseQuietly, quotable, shortened } from '../../base/quoting.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
@@ -70,13 +69,7 @@ export const bytes: Format<Uint8Array> = {
  * await users.put('1', { name: 'Ada' });
  * ```
  */
-export function json<Value = Json>(
-  options: {
-    /** Values are always checked. Default true. @hidden */
-    readonly strict?: true;
-  } = {},
-): Format<Jsonified<Value>, Value> {
-  readOptions(options, { strict: [true] });
+export function json<Value = Json>(): Format<Jsonified<Value>, Value> {
   return { encode: checkedJsonBytes, decode: parseJson as (bytes: Uint8Array) => Jsonified<Value> };
 }
 

@@ -1,10 +1,10 @@
-/** The rules of level 0.9, in a simulated cluster that begins on the code of release 0.8. */
+/** The rules of level 0.9, in a simulated cluster that begins on the code of release 0.8, and goes through 0.9. */
 
 import { expect, onTestFinished, test } from 'vitest';
 import * as current from '../../../src/index.ts';
 import { defaultRetention } from '../../../src/primitives/queue/queue-state.ts';
 import { json, type Store } from '../../../src/store.ts';
-import { releasedCheckout } from '../../compat/released.ts';
+import { latestRelease, releasedCheckout } from '../../compat/released.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { Page } from '../../store/support/output-rig.ts';
 import { numbers } from '../../store/support/rig.ts';
@@ -170,7 +170,9 @@ test.for([1, 2])(
     const oldEndsMs = cluster.world.nowMs + 200_000;
     await shop.check(false);
 
-    for (const next of [options, { ...options, build }]) {
+    const previous = await releasedBuild(await releasedCheckout(context, latestRelease));
+    const old = { ...options, build: previous };
+    for (const next of [old, options, old]) {
       await shop.deploy(next);
       await shop.check(false);
       expect((await cluster.status()).release).toBe('0.8');

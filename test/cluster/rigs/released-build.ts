@@ -1,4 +1,4 @@
-/** Loads release 0.8 for the replicas of a simulated cluster. */
+/** Loads a release for the replicas of a simulated cluster. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { pathToFileURL } from 'node:url';
 import { onTestFinished } from 'vitest';

@@ -21,7 +21,7 @@ const startupSchedules = {
 const quotaFills = 8;
 
 const queueOf = (store: Store) =>
-  store.queue('q', json<number>(), { schedules: true, keepCompleted: { count: 0 }, attempts: 100 });
+  store.queue('q', json<number>(), { keepCompleted: { count: 0 }, attempts: 100 });
 const timeOf = (itemId: string): number => Date.parse(itemId.split('@')[1]!);
 
 /** Resolves to the violations by check, and to what the run has covered. */

@@ -32,7 +32,9 @@ export function behavioursOfRules(): RuleBehaviour[] {
     .map((name) => `primitives/${name}`);
   const text = [...rules, 'kv/machine.ts']
     .map((name) => readFileSync(path.join(source, name), 'utf8'))
-    .join();
+    .join()
+    // The rules name this only as an action, which the leader proposes from its level on.
+    .replaceAll("'read-leases'", '');
   return [...releaseByBehaviour]
     .filter(
       ([name, level]) => releases.indexOf(level) < commits.length - 1 && text.includes(`'${name}'`),

@@ -207,6 +207,8 @@ export const scripts: Partial<Record<RuleBehaviour, (log: Script) => void>> = {
     const until = { seen: 0, backsOff: false, batch: { map: 'r/0', ended: 1, delayMs: 1 } };
     log.call('suspend', { ...running(log), pending: [], until });
   },
+  'kept-ids': (log) =>
+    log.finalize().call('queue-configure', { queue, settings: { limitsIds: true } }),
   'yielding-events'(log) {
     const pushes = [{ queue, id: 'x', chosen: true, ifExists: 'replace-finished' }];
     const events = [{ queue, id: 'x', name: 'e', value: '1' }];

@@ -12,7 +12,7 @@ import { all } from '../../store/support/virtual-cluster.ts';
 import { type Fixture, fixtures, readdress } from '../fixtures.ts';
 import { digestOf } from '../state-digest.ts';
 import { access } from '../write-cluster.mjs';
-import { budget, runsOf, tallyOf, work } from './work.mjs';
+import { budget, readResults, runsOf, tallyOf, work } from './work.mjs';
 import { names, storesOf } from './write.mjs';
 
 type Store = library.Store;
@@ -95,8 +95,18 @@ async function expectWhole(store: Store, release: number): Promise<void> {
   if (release >= 7)
     expect(await (await store.machine('tally', tallyOf(library))).commands.add(1)).toBe(4);
   if (release >= 8) {
-    const { schedules } = store.queue('digests', library.json(), { schedules: true });
+    const { schedules } = store.queue('digests');
     expect(await all(schedules.list())).toMatchObject([{ id: 'ada' }]);
+  }
+  if (release >= 9) {
+    const [speech, flow] = [store.queue('speech'), store.workflow('results')];
+    expect(JSON.stringify(await speech.outputSoFar('spoken'))).toContain('hello');
+    expect(await store.get('expiring')).toBe('later');
+    const unstorable = await store.once('unstorable', () => 'second');
+    expect(() => String(unstorable)).toThrow('was not stored');
+    void flow.work((_, run) => readResults(run, speech));
+    await flow.retry('run');
+    expect(await flow.result('run')).toBe('tea');
   }
 }
 

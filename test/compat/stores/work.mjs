@@ -164,8 +164,9 @@ export async function begin(library, store, release) {
   if (release >= 7) await (await store.machine('tally', tallyOf(library))).commands.add(3);
   if (release >= 8)
     await store
-      .queue('digests', library.json(), { schedules: true })
+      .queue('digests', library.json(), Object(release === 8 ? { schedules: true } : {}))
       .schedules.put('ada', null, { cron: '0 0 1 1 *' });
+  if (release >= 9) await writeResults(store, library, until);
   if (release >= 4) {
     const flow = store.workflow('flow');
     const is = (/** @type {string} */ id, /** @type {string} */ state) =>
@@ -188,4 +189,39 @@ export async function begin(library, store, release) {
   }
   await until(async () => (await jobs.size()) === 2 && (await store.queue('fragile').size()) === 0);
   await jobs.push('delayed job', { delayMs: 2_000 });
+}
+
+/**
+ * Leaves a job's output, and a run that has recorded a map and a child whose result could not be stored.
+ * @param {Store} store
+ * @param {Library} library
+ * @param {(condition: () => unknown) => Promise<void>} until
+ */
+async function writeResults(store, library, until) {
+  const kept = { ageMs: century };
+  const stop = new AbortController();
+  const { signal } = stop;
+  const speech = store.queue('speech', library.json(), { keepCompleted: kept, keepOutput: kept });
+  const flow = store.workflow('results');
+  const working = [
+    speech.work((_, { output }) => output.write('hello').then(() => new Map()), { signal }),
+    flow.work((_, run) => readResults(run, speech), { signal }),
+  ];
+  await store.put('expiring', 'later', { ttlMs: century });
+  await store.once('unstorable', () => new Map()).catch(() => {});
+  await flow.push(null, { id: 'run' });
+  await until(async () => (await flow.get('run'))?.state === 'failed');
+  stop.abort();
+  await Promise.all(working);
+}
+
+/**
+ * Release 0.9 fails this for its child's result, although it ignores that.
+ * @param {import('../../../src/store.ts').WorkflowRun} run
+ * @param {ReturnType<Store['queue']>} speech
+ */
+export async function readResults(run, speech) {
+  const parcels = await run.step('pack', () => new Map([['a', 'tea']]));
+  await run.invoke('speak', speech, null, { id: 'spoken' });
+  return parcels.get('a');
 }

@@ -8,7 +8,7 @@ import type { Member } from '../../../src/member/member.ts';
 import { openMemberOn } from '../../../src/member/open-member.ts';
 import { World } from '../../../src/sim/world.ts';
 
-const feature = 'release-0.9';
+const feature = 'release-0.10';
 
 /** Records whether the feature was active for each command. */
 class Noting implements Machine {

@@ -170,19 +170,17 @@ it.each(['null', '1', '{"results":1}', '{"results":[null]}', '{"results":[[1,1,0
   },
 );
 
+const rule = 'tenant-pause';
+
 it('rejects only the call that needs a cluster feature that is not active, and names the feature in the error', async () => {
   const t = rig();
-  t.cluster.memory.features = featuresBefore('release-0.8');
-  const [before, moved, after] = [
-    t.queue.push(1),
-    t.queue.reschedule('a', { delayMs: 1 }),
-    t.queue.push(2),
-  ];
-  const error = await rejects(moved, 'native-store-required', 'cluster feature "release-0.8"');
+  t.cluster.memory.features = featuresBefore('release-0.10');
+  const [before, moved, after] = [t.queue.push(1), t.queue.tenant('a').pause(), t.queue.push(2)];
+  const error = await rejects(moved, 'native-store-required', 'cluster feature "release-0.10"');
   await Promise.all([before, after]);
-  expect([error.details, t.sent('reschedule')]).toEqual([{ feature: 'release-0.8' }, 0]);
+  expect([error.details, t.sent(rule)]).toEqual([{ feature: 'release-0.10' }, 0]);
   t.inject('status', failing('access-denied'));
-  await rejects(t.queue.reschedule('a', { delayMs: 1 }), 'access-denied');
+  await rejects(t.queue.tenant('a').pause(), 'access-denied');
 });
 
 it('purge() reports maybeApplied if it fails after deleting its first batch of items, but not if it fails before', async () => {
@@ -296,14 +294,15 @@ it("a call that needs a cluster feature waits, with backoff, while the request f
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
-  memory.features = featuresBefore('release-0.8');
-  const id = await t.queue.push(1);
+  memory.features = featuresBefore('release-0.10');
+  await t.queue.push(1);
   memory.features = features;
   t.inject('status', failing('no-leader'), 3);
-  const moving = t.queue.reschedule(id, { delayMs: 1 });
+  const moving = t.queue.tenant('a').pause();
   await t.pass(0);
-  expect([t.sent('status'), t.sent('reschedule')]).toEqual([2, 0]);
-  expect(await t.within(1_000, moving)).toBe(true);
+  expect([t.sent('status'), t.sent(rule)]).toEqual([2, 0]);
+  await t.within(1_000, moving);
+  expect(t.sent(rule)).toBe(1);
 });
 
 it("close() warns if the cluster does not confirm that the worker's unfinished items were returned to the queue", async () => {
@@ -323,7 +322,6 @@ it("close() warns if the cluster does not confirm that the worker's unfinished i
 
 it('a store accepts every documented option, and names a misspelt one', async () => {
   const store = memoryStore({
-    strict: true,
     timeoutMs: 9,
     sessionTtlMs: 1_000,
     pendingBytesMax: 1e6,

@@ -91,12 +91,12 @@ describe("a store's check of its cluster's mode", () => {
   });
 
   it('fails below the minimum level with the remedy, unless the cluster has been above it', async () => {
-    const low = status('native', { features: [...featuresBefore('release-0.7')] });
+    const low = status('native', { features: [...featuresBefore('release-0.8')] });
     const t = setUp(low);
     await rejects(t.check(), 'version-mismatch', 'quorate finalize --release');
     expect(t.known.mode).toBeUndefined();
     t.native.mockImplementationOnce(
-      status('native', { features: [...featuresBefore('release-0.8')] }),
+      status('native', { features: [...featuresBefore('release-0.9')] }),
     );
     await t.check();
     await rejects(t.check(), 'no-leader', 'quorate finalize --release');
@@ -106,7 +106,7 @@ describe("a store's check of its cluster's mode", () => {
   it('holds the calls until a member of this release has lifted the level', async () => {
     const t = rig();
     const { features } = t.cluster.memory;
-    t.cluster.memory.features = featuresBefore('release-0.7');
+    t.cluster.memory.features = featuresBefore('release-0.8');
     const done = vi.fn();
     void t.store.counter('n').add().then(done);
     await t.pass(3_000);

@@ -93,10 +93,8 @@ it('such a result completes its work once, and reading it throws', async () => {
   expect(await queue.counts()).toMatchObject({ completed: 1, failed: 0 });
 });
 
-it('the default format types a Date as a string, and `strict` accepts only true', async () => {
+it('the default format types a Date as a string', () => {
   expectTypeOf(open().queue<{ at: Date }>('q')).toEqualTypeOf<
     Queue<{ at: string }, { at: Date }>
   >();
-  expect(json({ strict: true })).toEqual(json());
-  await rejects(() => json({ strict: false as never }), 'invalid-config', 'strict');
 });

@@ -184,9 +184,3 @@ describe('a bug in a command', () => {
     }
   });
 });
-
-it('accepts only `strict: true`', async () => {
-  const define = (strict: boolean) => machine({ strict: strict as true, state: {}, commands: {} });
-  define(true);
-  await rejects(() => define(false), 'invalid-config', 'strict');
-});

@@ -70,11 +70,6 @@ it.each<[string, (store: Store) => unknown]>([
   await rejects(() => call(memoryStore()), 'invalid-config');
 });
 
-it('accepts only `strict: true`', async () => {
-  await memoryStore({ strict: true }).close();
-  await rejects(() => memoryStore({ strict: false as never }), 'invalid-config', 'strict');
-});
-
 it('the TypeScript type of a JSON result is its serialized form (Date becomes string)', async () => {
   const work = () => ({ at: new Date(0) });
   const exact = await memoryStore().once('a', work);

@@ -1,7 +1,8 @@
 /** A chosen id stays taken for `keepCompleted.ageMs`, although the default limits have removed its item. */
+
 import { describe, expect, it } from 'vitest';
-import { featuresOf } from '../../../src/base/features.ts';
 import { json, type QueueOptions } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { items, numbers, rejects, rig } from '../support/rig.ts';
 
 const hourMs = 3_600_000;
@@ -80,7 +81,7 @@ describe('a repeated push', () => {
 
   it('runs again before the level is active', async () => {
     const t = await crowded({}, 'order', ({ cluster }) => {
-      cluster.memory.features = new Set(featuresOf((release) => release !== 'release-0.9'));
+      cluster.memory.features = featuresBefore('release-0.9');
     });
     expect(await t.runsAfterRepeat()).toBe(2);
   });

@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { json } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
 import { fail, forever, items, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
@@ -85,18 +84,12 @@ describe('reschedule()', () => {
       expect(await flow.reschedule(id, { delayMs: 1 }), id).toBe(false);
   });
 
-  it('needs a time, and waits for the release level', async () => {
+  it('needs a time', async () => {
     const t = rig();
-    t.cluster.memory.features = featuresBefore('release-0.8');
     const id = await t.queue.push(0);
     await rejects(t.queue.reschedule(id, {}), 'invalid-config', 'delayMs');
     await rejects(t.queue.reschedule(id, { delayMs: -1 }), 'invalid-config', 'delayMs');
     await rejects(t.queue.reschedule(id, { delay: 1 } as never), 'invalid-config', 'delay');
-    await rejects(
-      t.queue.reschedule(id, { delayMs: 1 }),
-      'native-store-required',
-      'rollback window',
-    );
     t.cluster.memory.features = allFeatures;
     expect(await t.queue.reschedule(id, { delayMs: 1 })).toBe(true);
   });
@@ -137,9 +130,8 @@ describe('list()', () => {
 });
 
 describe('purge() with olderThanMs', () => {
-  it('counts the time in the state, also on members of 0.7', async () => {
+  it('counts the time in the state', async () => {
     const t = rig();
-    t.cluster.memory.features = featuresBefore('release-0.8');
     await t.queue.pushMany(items(300).map((item) => ({ ...item, delayMs: 60_000 })));
     await t.queue.push(0, { id: 'woken', delayMs: 900 });
     await t.pass(1);

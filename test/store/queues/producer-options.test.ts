@@ -1,7 +1,8 @@
 /** The retry options of the queue object that pushes an item. */
+
 import { expect, it } from 'vitest';
-import { featuresOf } from '../../../src/base/features.ts';
 import { type ItemOptions, json, type QueueOptions } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { fail, rig } from '../support/rig.ts';
 
 const hourMs = 3_600_000;
@@ -72,7 +73,7 @@ it.each(['level 0.8', 'plain etcd'])(
   "are left out on %s, where the worker's apply",
   async (where) => {
     const t = rig(where === 'plain etcd' ? 'optimistic' : 'native', { attempts: 1 });
-    t.cluster.memory.features = new Set(featuresOf((release) => release !== 'release-0.9'));
+    t.cluster.memory.features = featuresBefore('release-0.9');
     expect(await starts(t)).toHaveLength(5);
   },
 );

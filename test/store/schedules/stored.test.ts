@@ -343,11 +343,6 @@ describe('put()', () => {
     await rejects(t.schedules.put('a', 'x'.repeat(4_095), every), 'value-too-large', '4097');
     await rejects(t.schedules.put('é'.repeat(451), 1, every), 'invalid-name', '900');
     await rejects(t.schedules.put('', 1, every), 'invalid-name', 'empty');
-    await rejects(
-      () => t.store.queue('q', json(), { schedules: false as never }),
-      'invalid-config',
-      'schedules',
-    );
     const { queue } = rig('optimistic');
     await rejects(queue.schedules.put('a', 1, every), 'native-store-required', 'schedules');
     const id = '/'.repeat(900);

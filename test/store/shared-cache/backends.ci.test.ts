@@ -17,7 +17,7 @@ import {
   type Store,
   text,
 } from '../../../src/store.ts';
-import { releasedCheckout } from '../../compat/released.ts';
+import { latestRelease, releasedCheckout } from '../../compat/released.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { patienceMs, patientStore } from '../../processes/waiting.ts';
 import { rejects } from '../support/rig.ts';
@@ -105,8 +105,10 @@ it('a member on a worker thread serves hits under a lease, which a guest cannot 
   expect(await isLocal(plain)).toBe(false);
 });
 
-it('a lease holder sees each write of a client of 0.8 once it is acknowledged', async (context) => {
-  const entry = pathToFileURL(`${await releasedCheckout(context, '5f9d711c')}/dist/src/store.js`);
+it('a lease holder sees each write of a client of the latest release once it is acknowledged', async (context) => {
+  const entry = pathToFileURL(
+    `${await releasedCheckout(context, latestRelease)}/dist/src/store.js`,
+  );
   const released: { openStore: typeof openStore } = await import(entry.href);
   const folder = mkdtempSync(join(tmpdir(), 'quorate-shared-cache-'));
   const bucket = join(folder, 'bucket');

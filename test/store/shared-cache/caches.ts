@@ -1,6 +1,7 @@
 /** Two processes with one shared cache, on virtual time. */
-import { featuresOf } from '../../../src/base/features.ts';
+
 import { type SharedCacheOptions, type Store, text } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { rig } from '../support/rig.ts';
 
 export function caches(options: SharedCacheOptions = {}, t = rig()) {
@@ -13,6 +14,6 @@ export function caches(options: SharedCacheOptions = {}, t = rig()) {
 /** A cluster in the rollback window after an upgrade from 0.8. */
 export function belowLevel() {
   const t = rig();
-  t.cluster.memory.features = new Set(featuresOf((release) => release < 'release-0.9'));
+  t.cluster.memory.features = featuresBefore('release-0.9');
   return t;
 }

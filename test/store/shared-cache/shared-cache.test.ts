@@ -1,6 +1,5 @@
 /** The calls of a shared cache, its limits, and what it does when the store or a peer fails. */
 import { describe, expect, it, vi } from 'vitest';
-import { featuresOf } from '../../../src/base/features.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { deleteRange } from '../../../src/primitives/keys.ts';
@@ -201,16 +200,6 @@ describe('counters', () => {
     await here.clear();
     expect([counters(), await store.counter('c/own').get()]).toEqual([[], 7]);
   });
-
-  it('stay below the level of 0.8', async () => {
-    const t = rig();
-    t.cluster.memory.features = new Set(featuresOf((release) => release < 'release-0.8'));
-    const { here, there, counters } = caches({}, t);
-    await here.set('a', '1');
-    expect(await there.get('a')).toBe('1');
-    await there.clear();
-    expect([await here.get('a'), counters().length]).toEqual([undefined, 1]);
-  });
 });
 
 describe('limits', () => {
@@ -320,9 +309,12 @@ describe('failures', () => {
     await here.setMany([...'abc'].map((key) => ({ key, value: key })));
     const { mailbox } = openCache(store.core, 'c', {}).peers;
     const send = mailbox.send.bind(mailbox);
-    mailbox.send = async (...args) =>
-      ('found' in args[1] && args[1].found[0]?.[1] === 'a') || send(...args);
-    expect(await there.getMany(['a', 'b'])).toEqual([undefined, 'b']);
+    const withoutA = (message: Parameters<typeof send>[1]) =>
+      'found' in message && message.found.length > 1
+        ? { ...message, found: message.found.slice(0, 1) }
+        : message;
+    mailbox.send = (to, message, bytes) => send(to, withoutA(message), bytes);
+    expect(await there.getMany(['b', 'a'])).toEqual(['b', undefined]);
     expect(await there.get('c')).toBe('c');
   });
 

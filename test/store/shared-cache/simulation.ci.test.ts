@@ -6,7 +6,7 @@ import { Counters } from '../../../src/store/shared-cache/counters.ts';
 import { Entries } from '../../../src/store/shared-cache/entries.ts';
 import { Peers } from '../../../src/store/shared-cache/peers.ts';
 import { releasedBuild } from '../../cluster/rigs/released-build.ts';
-import { releasedCheckout } from '../../compat/released.ts';
+import { latestRelease, releasedCheckout } from '../../compat/released.ts';
 import { sized } from '../../soak/sized.ts';
 import { CacheWorld, type FaultKind, faultKinds } from './cache-world.ts';
 
@@ -25,8 +25,8 @@ for (const readLeases of [false, true]) {
     expect([hitsOf(world) > 50, world.leasedHits > 0]).toEqual([true, readLeases]);
   });
 
-  it(`holds beside members and a client of 0.8, with readLeases: ${readLeases}`, async (context) => {
-    const released = await releasedBuild(await releasedCheckout(context, '5f9d711c'));
+  it(`holds beside members and a client of the latest release, with readLeases: ${readLeases}`, async (context) => {
+    const released = await releasedBuild(await releasedCheckout(context, latestRelease));
     const world = new CacheWorld(readLeases ? 1 : 2, { readLeases, released });
     expect(await world.run(['upgrade', 'full', 'cut-off reader'])).toEqual({});
     expect([hitsOf(world) > 50, world.leasedHits > 0]).toEqual([true, readLeases]);

@@ -132,19 +132,16 @@ it.each([
 ])(
   'retry() from a step spares the maps beside it (their step: %s, failed: %j)',
   async (name, bad) => {
-    const t = await running(
-      async (run, t) => {
-        const notify = (map: string) =>
-          run.map(map, numbers(3), async (at) => {
-            const send = () => t.seen.push(map + at) && t.now() === 0 && bad.includes(map + at);
-            if (await run.step(map === 'a' ? 'send' : name, send)) await stop();
-          });
-        const outcomes = await Promise.allSettled([...'abc'].map(notify));
-        await run.map('after', [0], () => run.step('report', () => t.seen.push('report')));
-        if (outcomes.some(({ status }) => status === 'rejected')) await stop();
-      },
-      { onMismatch: 'fail' },
-    );
+    const t = await running(async (run, t) => {
+      const notify = (map: string) =>
+        run.map(map, numbers(3), async (at) => {
+          const send = () => t.seen.push(map + at) && t.now() === 0 && bad.includes(map + at);
+          if (await run.step(map === 'a' ? 'send' : name, send)) await stop();
+        });
+      const outcomes = await Promise.allSettled([...'abc'].map(notify));
+      await run.map('after', [0], () => run.step('report', () => t.seen.push('report')));
+      if (outcomes.some(({ status }) => status === 'rejected')) await stop();
+    }, {});
     await t.pass(10);
     t.seen.length = 0;
     await t.flow.retry('a', { from: 'send', keys: 'same' });

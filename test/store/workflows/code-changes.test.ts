@@ -36,7 +36,7 @@ describe('patched()', () => {
           await run.sleep('after', 30_000);
           return [...answers, await run.patched('p')];
         }),
-      { onMismatch: 'fail' },
+      {},
     );
     expect(await t.result()).toEqual([
       [false, false],
@@ -125,7 +125,7 @@ describe('a call that a deploy has inserted', () => {
   };
 
   it('fails the item, is counted, and retry() continues it after a rollback', async () => {
-    const t = await deployed(order, { onMismatch: 'fail' });
+    const t = await deployed(order);
     await rejects(t.result(), 'item-failed', '"check"', 'ship');
     expect(await t.flow.get('a')).toMatchObject({ attempts: 1 });
     expect(await t.other.metrics()).toContain('workflow_mismatches_total{queue="w"} 1');
@@ -142,14 +142,11 @@ describe('a call that a deploy has inserted', () => {
     ],
     ['continueAsNew()', (run) => run.continueAsNew(0)],
   ])('runs nothing if it is %s', async (_, inserted) => {
-    const t = await deployed(
-      async (run, isNew, t) => {
-        if (isNew) await inserted(run, t);
-        await run.step('ship', () => {});
-        await run.waitFor('review');
-      },
-      { onMismatch: 'fail' },
-    );
+    const t = await deployed(async (run, isNew, t) => {
+      if (isNew) await inserted(run, t);
+      await run.step('ship', () => {});
+      await run.waitFor('review');
+    }, {});
     await t.flow.send('a', 'review');
     await rejects(t.result(), 'item-failed', '"ship"');
     expect(t.seen).toEqual([]);
@@ -163,11 +160,7 @@ describe('a call that a deploy has inserted', () => {
         await Promise.all(['a', 'b'].map((name) => run.step(name, () => {})));
         await run.step('ship', ({ signal }) => isNew || whenAborted(signal));
       };
-      await rejects(
-        (await deployed(code, { onMismatch: 'fail' }, stop)).result(),
-        'item-failed',
-        '"check"',
-      );
+      await rejects((await deployed(code, {}, stop)).result(), 'item-failed', '"check"');
     },
   );
 
@@ -176,11 +169,7 @@ describe('a call that a deploy has inserted', () => {
       void run.waitFor('cancel');
       await order(run, isNew, undefined as never);
     };
-    await rejects(
-      (await deployed(code, { onMismatch: 'fail' })).result(),
-      'item-failed',
-      '"check"',
-    );
+    await rejects((await deployed(code)).result(), 'item-failed', '"check"');
   });
 
   it('is noticed when a rollback leaves a patch whose step had crashed', async () => {
@@ -188,7 +177,7 @@ describe('a call that a deploy has inserted', () => {
       if (!isRolledBack && (await run.patched('p'))) return run.step('charge-v2', forever);
       return run.step('charge', () => t.seen.push('charged again'));
     };
-    const t = await deployed(code, { onMismatch: 'fail' }, 'crash');
+    const t = await deployed(code, {}, 'crash');
     await t.pass(60_000);
     expect(await t.flow.get('a')).toMatchObject({ state: 'delayed', awaitsCode: true });
     expect(t.seen).toEqual([]);
@@ -200,7 +189,7 @@ describe('a call that a deploy has inserted', () => {
       await run.sleep('s', 20_000);
       return run.step('last', () => 'done');
     };
-    expect(await (await deployed(code, { onMismatch: 'fail' })).result()).toBe('done');
+    expect(await (await deployed(code)).result()).toBe('done');
   });
 });
 
@@ -256,7 +245,7 @@ describe('a lane of a Promise.all that a replay reaches ten seconds late causes 
     ],
   ])('%s', async (_, stop, code) => {
     allowMisplacedCalls();
-    const t = await deployed(code, { onMismatch: 'fail' }, stop);
+    const t = await deployed(code, {}, stop);
     await t.result();
     expect(await t.other.metrics()).not.toMatch(/workflow_mismatches_total\{/);
   });

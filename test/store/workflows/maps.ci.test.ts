@@ -50,7 +50,7 @@ it.each([1, 10])(
           },
           { concurrency },
         ),
-      { attempts: 1, onMismatch: 'fail' },
+      { attempts: 1 },
     );
     await rejects(t.within(200, t.flow.result('a')), 'item-failed', 'slow');
     expect(t.seen.splice(0)).toHaveLength(4);

@@ -1,7 +1,8 @@
 /** Mistakes that fail a run before they have a wrong effect, and the runs of release 0.8 that have them. */
+
 import { describe, expect, it } from 'vitest';
-import { featuresOf } from '../../../src/base/features.ts';
 import type { WorkflowRun } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { allowMismatches, allowMisplacedCalls } from '../support/lenient-runs.ts';
 import { rig } from '../support/rig.ts';
 
@@ -123,7 +124,7 @@ describe('a run that began below level 0.9', () => {
   /** Returns a function that activates the level. */
   function atOldLevel({ cluster: { memory } }: Rig): () => void {
     const { features } = memory;
-    memory.features = new Set(featuresOf((release) => release !== 'release-0.9'));
+    memory.features = featuresBefore('release-0.9');
     return () => void Object.assign(memory, { features });
   }
 

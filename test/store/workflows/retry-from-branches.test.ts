@@ -21,7 +21,7 @@ async function retried(failing: readonly (number | 'report')[], from: string): P
       await run.map('m', numbers(4), branch, { concurrency: 1 });
       await step('report', '', failing.includes('report'));
     },
-    { attempts: 1, onMismatch: 'fail' },
+    { attempts: 1 },
   );
   await t.pass(10);
   expect((await t.item()).state).toBe('failed');

@@ -1,8 +1,9 @@
 /** An acknowledged event of send-or-start is handled once, or stays retrievable. */
 
 import { describe, expect, it } from 'vitest';
-import { featuresOf, isAtMost } from '../../../src/base/features.ts';
 import type { WorkflowRun } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
+import { featuresWithout } from '../support/lenient-runs.ts';
 import { losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 import { once, setUp } from './send-or-start-rig.ts';
@@ -83,7 +84,8 @@ describe.each([
 ] as const)('the %s at level %s', (form, level) => {
   const setUpAt: typeof setUp = (handler, options) => {
     const t = setUp(handler, options);
-    t.cluster.memory.features = new Set(featuresOf((release) => isAtMost(release, level)));
+    t.cluster.memory.features =
+      level === 'release-0.7' ? featuresWithout('yielding-events') : featuresBefore('release-0.9');
     return t;
   };
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { json, PermanentError } from '../../../src/store.ts';
-import { featuresBefore } from '../../compat/features.ts';
+import { featuresWithout } from '../support/lenient-runs.ts';
 import { numbers, rejects } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 import { once, setUp } from './send-or-start-rig.ts';
@@ -19,7 +19,7 @@ describe("the transaction's events yield", () => {
 
   it('to cancel(), which logs and counts them, and leaves those of sendOrStart() and of 0.7', async () => {
     const t = setUp(once);
-    t.cluster.memory.features = featuresBefore('release-0.8');
+    t.cluster.memory.features = featuresWithout('yielding-events');
     await t.transaction(1);
     await t.transaction(2);
     t.cluster.memory.features = allFeatures;
