@@ -58,7 +58,7 @@ const bucketOptionNames: NamesOf<BucketOptions> = {
   endpoint: 'text',
   region: 'text',
   forcePathStyle: 'boolean',
-  serverSideEncryption: 'text',
+  serverSideEncryption: ['AES256', 'aws:kms', 'aws:kms:dsse'],
   kmsKeyId: 'text',
   // An SDK's credentials have more fields.
   credentials: true,

@@ -29,7 +29,6 @@ type Environment = Readonly<Record<string, string | undefined>>;
 type Headers = Readonly<Record<string, string>>;
 type ClientConfig = Readonly<Record<string, unknown>>;
 
-const encryptions = ['AES256', 'aws:kms', 'aws:kms:dsse'];
 /** The domains of AWS's partitions, by the start of their regions' names. The others use amazonaws.com. */
 const partitionDomains = [
   ['cn-', 'amazonaws.com.cn'],
@@ -159,10 +158,8 @@ async function baseOf(
 
 function encryptionOf(options: BucketOptions): Pick<S3Settings, 'uploadHeaders' | 'flags'> {
   const keyId = firstText(options.kmsKeyId);
-  const kind = firstText(options.serverSideEncryption) ?? (keyId && 'aws:kms');
+  const kind = options.serverSideEncryption ?? (keyId && 'aws:kms');
   if (kind === undefined) return { uploadHeaders: {}, flags: [] };
-  if (!encryptions.includes(kind))
-    throw wrongValue('cluster.bucket.serverSideEncryption', kind, encryptions.join(' or '));
   const uploadHeaders = { 'x-amz-server-side-encryption': kind };
   const flags = ['--s3-encryption', kind];
   if (keyId === undefined) return { uploadHeaders, flags };

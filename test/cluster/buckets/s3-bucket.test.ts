@@ -85,7 +85,7 @@ it.each([
 });
 
 it.each([
-  [{ serverSideEncryption: 'kms' }, /serverSideEncryption.*AES256 or aws:kms/],
+  [{ serverSideEncryption: 'kms' }, /serverSideEncryption.*AES256.*aws:kms/],
   [{ serverSideEncryption: 'AES256', kmsKeyId: 'k' }, /kmsKeyId` needs/],
   [{ kmsKeyId: 'a\nb' }, /kmsKeyId.*ARN/],
 ])('rejects the encryption settings %j', async (options, message) => {
