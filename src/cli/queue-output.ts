@@ -21,14 +21,17 @@ export function queueTable(queues: readonly QueueRow[]): string {
   const rateTitle = queues[0]!.completedPerSecond === undefined ? '' : 'COMPLETED/S';
   return table([
     ['QUEUE', 'STATUS', ...itemStates.map((state) => state.toUpperCase()), 'OLDEST', rateTitle],
-    ...queues.map(({ name, paused, counts, oldestAgeMs, completedPerSecond, awaitingCode }) => [
-      name,
-      (paused ? 'paused' : 'active') +
-        (awaitingCode ? `, ${awaitingCode} waiting for newer code` : ''),
-      ...itemStates.map((state) => String(counts[state])),
-      counts.waiting === 0 ? '-' : `${Math.round(oldestAgeMs / 1_000)}s`,
-      completedPerSecond?.toFixed(1) ?? '',
-    ]),
+    ...queues.map(
+      ({ name, paused, counts, oldestAgeMs, completedPerSecond, awaitingCode, heldTenants }) => [
+        name,
+        (paused ? 'paused' : 'active') +
+          (awaitingCode ? `, ${awaitingCode} waiting for newer code` : '') +
+          (heldTenants ? `, ${heldTenants} held tenant${heldTenants === 1 ? '' : 's'}` : ''),
+        ...itemStates.map((state) => String(counts[state])),
+        counts.waiting === 0 ? '-' : `${Math.round(oldestAgeMs / 1_000)}s`,
+        completedPerSecond?.toFixed(1) ?? '',
+      ],
+    ),
   ]);
 }
 
@@ -56,11 +59,13 @@ export function itemJson<Row extends Pick<Item, 'value'>>({ value, ...item }: Ro
 export function itemTable(items: readonly Item[]): string {
   if (items.length === 0) return 'No items.';
   const hasNames = items.some(({ name }) => name !== undefined);
+  const hasTenants = items.some(({ tenant }) => tenant !== undefined);
   const hasVersions = items.some(({ version, awaitsCode }) => version ?? awaitsCode);
   return table([
     [
       'ID',
       ...(hasNames ? ['NAME'] : []),
+      ...(hasTenants ? ['TENANT'] : []),
       ...(hasVersions ? ['VERSION'] : []),
       'ATTEMPTS',
       'ADDED',
@@ -69,9 +74,10 @@ export function itemTable(items: readonly Item[]): string {
     ],
     ...items
       .map(itemJson)
-      .map(({ id, name, version = 0, awaitsCode, attempts, pushedAt, payload, error }) => [
+      .map(({ id, name, tenant, version = 0, awaitsCode, attempts, pushedAt, payload, error }) => [
         id,
         ...(hasNames ? [preview(name)] : []),
+        ...(hasTenants ? [preview(tenant)] : []),
         ...(hasVersions ? [`${version}${awaitsCode ? ', waiting for newer code' : ''}`] : []),
         String(attempts),
         pushedAt?.toISOString() ?? '-',
@@ -91,6 +97,7 @@ export function itemText(item: Item): string {
     Version: item.version,
     Attempts: item.attempts,
     Priority: item.priority,
+    Tenant: item.tenant,
     Group: item.group,
     Instance: item.by,
     Added: item.pushedAt?.toISOString(),

@@ -14,7 +14,14 @@ import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
 import { purgeableStates } from '../primitives/queue/manage.ts';
 import { wireName } from '../store/backends/key-layout.ts';
 import { scheduledQueues } from '../store/stored-schedules/table.ts';
-import { bytes, type Queue, QuorateError, type RetryOptions, type Store } from '../store.ts';
+import {
+  bytes,
+  type Queue,
+  QuorateError,
+  type RetryOptions,
+  type Store,
+  type Tenant,
+} from '../store.ts';
 import { confirm } from './confirm.ts';
 import { followOutput } from './follow-output.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
@@ -28,6 +35,7 @@ import {
   type ScheduleRow,
   scheduleTable,
 } from './queue-output.ts';
+import { listTenants, purgeTenant, showTenant, toggleTenant } from './queue-tenants.ts';
 import { type Output, runSubcommand, type Subcommand, usageError } from './subcommands.ts';
 
 export const queueUsage = `quorate queue [list]                         list queues with their counts
@@ -38,16 +46,20 @@ quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all
 quorate queue send QUEUE ID EVENT [JSON]     send an event to an item
 quorate queue purge QUEUE [STATE]            delete the items in a state, or all that are not running
 quorate queue pause|resume QUEUE             stop or resume starting items
+quorate queue tenants QUEUE                  list the tenants, largest backlog first
+quorate queue show|pause|resume|purge QUEUE --tenant NAME
+                                             show, stop or resume one tenant, or cancel its unfinished items
 quorate queue schedules [QUEUE]              list stored schedules
 quorate queue pause|resume QUEUE SCHEDULE    stop or resume one stored schedule
 
   STATE is one of: ${itemStates.join(', ')}
 
   --sample 5s            list: measure throughput over this time
-  --limit 50             items, schedules: the maximum number to list
+  --limit 50             items, tenants, schedules: the maximum number to list
   --reverse              items: newest first
   --search TEXT          items: only those with this in their id, name, payload or error
   --since, --until TIME  items: only those pushed from, or before, an ISO time or a time ago such as 2h
+  --tenant NAME          items: only those of this tenant
   --prefix TEXT          schedules: only the ids that start with this
   --all STATE            retry, cancel, discard: all items in this state instead of ID
   --from STEP            retry: also run this step and all later ones again
@@ -67,6 +79,7 @@ const flagKinds = {
   since: 'text',
   until: 'text',
   prefix: 'text',
+  tenant: 'text',
   all: 'text',
   from: 'text',
   keys: 'text',
@@ -77,7 +90,7 @@ const flagKinds = {
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
 export function queueCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, flagKinds, ({ store }, { flags, positionals }) => {
-    const { sample, from, keys, search, since, until } = flags;
+    const { sample, from, keys, search, since, until, tenant } = flags;
     // Checked before the operands: without a state, `--all` takes the next flag for one.
     const all = flags.all === undefined ? undefined : stateOf(flags.all);
     const open = (name: string) => store.queue(name, bytes);
@@ -115,6 +128,18 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         };
       },
     });
+    /** With `--tenant`, the subcommand applies to that tenant alone. */
+    const orTenant = (
+      whole: Subcommand,
+      run: (tenant: Tenant<Uint8Array>) => Promise<Output>,
+    ): Subcommand => {
+      if (tenant === undefined) return whole;
+      return {
+        operands: ['QUEUE'],
+        flags: [...(whole.flags ?? []), 'tenant'],
+        run: async (name) => run(open((await existingQueue(store, name)).name).tenant(tenant)),
+      };
+    };
     return runSubcommand(
       'queue',
       { flags, positionals },
@@ -122,14 +147,25 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         list: { operands: [], flags: ['sample'], run: () => listQueues(store, sample) },
         items: {
           operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
-          flags: ['limit', 'reverse', 'search', 'since', 'until'],
+          flags: ['limit', 'reverse', 'search', 'since', 'until', 'tenant'],
           run: (name, state) =>
-            listItems(open(name), state === undefined ? undefined : stateOf(state), {
-              ...flags,
-              ...{ text: search, sinceMs: timeOf(since, 'since'), untilMs: timeOf(until, 'until') },
-            }),
+            listItems(
+              tenant === undefined ? open(name) : open(name).tenant(tenant),
+              state === undefined ? undefined : stateOf(state),
+              {
+                ...flags,
+                ...{
+                  text: search,
+                  sinceMs: timeOf(since, 'since'),
+                  untilMs: timeOf(until, 'until'),
+                },
+              },
+            ),
         },
-        show: { operands: ['QUEUE', 'ID'], run: (name, id) => showItem(open(name), id) },
+        show: orTenant(
+          { operands: ['QUEUE', 'ID'], run: (name, id) => showItem(open(name), id) },
+          showTenant,
+        ),
         output: {
           operands: ['QUEUE', 'ID'],
           run: (name, id) => followOutput(store, name, id, flags.json),
@@ -147,18 +183,27 @@ export function queueCommand(args: readonly string[]): Promise<number> {
             return { json: { sent: true, isAwaited }, text: `Sent "${printable(name)}".${note}` };
           },
         },
-        purge: {
-          operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
-          flags: ['yes'],
-          run: (name, state) => purge(store, { name, state, yes: flags.yes }),
+        purge: orTenant(
+          {
+            operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
+            flags: ['yes'],
+            run: (name, state) => purge(store, { name, state, yes: flags.yes }),
+          },
+          (own) => purgeTenant(own, flags.yes),
+        ),
+        tenants: {
+          operands: ['QUEUE'],
+          flags: ['limit'],
+          run: async (name) =>
+            listTenants(store, (await existingQueue(store, name)).name, flags.limit),
         },
         schedules: {
           operands: positionals.length > 1 ? ['QUEUE'] : [],
           flags: ['limit', 'prefix'],
           run: (name) => listSchedules(store, name, flags),
         },
-        pause: toggle('pause'),
-        resume: toggle('resume'),
+        pause: orTenant(toggle('pause'), (own) => toggleTenant(own, 'pause')),
+        resume: orTenant(toggle('resume'), (own) => toggleTenant(own, 'resume')),
       },
     );
   });
@@ -171,7 +216,7 @@ async function existingQueue(store: Store, name: string): Promise<QueueRow> {
 }
 
 async function listItems(
-  queue: Queue<Uint8Array>,
+  queue: Pick<Queue<Uint8Array>, 'counts' | 'list'>,
   state: ItemState | undefined,
   options: ItemFilter & { readonly limit: number | undefined; readonly reverse: boolean },
 ): Promise<Output> {

@@ -73,6 +73,7 @@ export const itemActionCalls: DataCalls = {
       id: fields.text('id'),
       ifExists: 'throw',
       ...(fields.has('name') && { name: fields.text('name') }),
+      ...(fields.has('tenant') && { tenant: fields.text('tenant') }),
       ...(fields.has('group') && { group: fields.text('group') }),
       ...(fields.has('priority') && { priority: fields.number('priority') }),
     });

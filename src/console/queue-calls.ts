@@ -16,11 +16,13 @@ import { pageOf } from './paging.ts';
 import { type Paged, rowsMax, shownBytesMax } from './protocol.ts';
 import { type ItemDetails, type ItemPage, pageItems, type QueueSummary } from './queue-protocol.ts';
 import { scheduleCalls } from './schedule-calls.ts';
+import { tenantCalls } from './tenant-calls.ts';
 
 const countedQueuesMax = 2_000;
 
 export const queueCalls: DataCalls = {
   ...scheduleCalls,
+  ...tenantCalls,
   ...itemActionCalls,
   'item-output': itemOutput,
 
@@ -51,10 +53,15 @@ export const queueCalls: DataCalls = {
   'queue-items': withStore('read', async (fields, core): Promise<ItemPage> => {
     const place = placeOf(fields, core);
     const state = fields.oneOf('state', itemStates);
-    const extent = await extentOf(place, state);
+    const tenant = fields.has('tenant') ? fields.text('tenant') : undefined;
+    const extent =
+      tenant === undefined
+        ? await extentOf(place, state)
+        : { total: (await queueOf(fields, core).tenant(tenant).counts())[state] };
     const reply = await core.executor.run(listItems, {
       queue: place.queue,
       state,
+      tenant: tenant && wireName(tenant),
       cursor: fields.optionalText('cursor'),
       reverse: fields.flag('reverse'),
       limit: pageItems,
@@ -104,9 +111,11 @@ async function describeQueue(core: Core, name: string): Promise<QueueSummary> {
   const hasSchedules = Boolean(
     (await new ScheduleTable(core, name).page(range, {}).catch(ifDenied))?.length,
   );
-  const { counts, totals, settings } = summary;
+  const { counts, totals, settings, heldTenants } = summary;
   const isUsed =
-    Object.keys(settings).length > 0 || [counts, totals].flatMap(Object.values).some(Boolean);
+    heldTenants !== undefined ||
+    Object.keys(settings).length > 0 ||
+    [counts, totals].flatMap(Object.values).some(Boolean);
   return { ...summary, hasSchedules, exists: hasSchedules || isUsed };
 }
 

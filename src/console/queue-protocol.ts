@@ -1,6 +1,7 @@
 /** The JSON that the console's queue calls return. Times are Unix milliseconds. */
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
 import type { QueueState } from '../primitives/queue/queue-state.ts';
+import type { TenantInfo } from '../store/queues/tenant.ts';
 import type { Listed, Paged } from './protocol.ts';
 
 /** The succeeded steps that a retry would repeat, if it needs `keys`. There may be more than are listed. */
@@ -31,6 +32,8 @@ export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'se
   readonly name: string;
   readonly oldestAgeMs: number;
   readonly awaitingCode?: number;
+  /** Absent if the queue has had no tenant. */
+  readonly heldTenants?: number;
   /**
    * Whether the cluster runs the store's own commands (see `quorate finalize`) instead of etcd
    * transactions. If not, only failed items can be listed and there are no totals.
@@ -39,6 +42,13 @@ export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'se
   /** Only in the summary of a single queue. */
   readonly hasSchedules?: boolean;
   readonly exists?: boolean;
+}
+
+/** A row of the tenant list. */
+export interface TenantSummary extends Omit<TenantInfo, 'heldUntil' | 'overrides'> {
+  /** The names of the limits that are its own. */
+  readonly overridden: readonly string[];
+  readonly heldUntilMs: number | undefined;
 }
 
 /** A row of the schedule list. */
@@ -65,6 +75,7 @@ export interface ItemSummary {
   /** Actions take it as `seen`. */
   readonly stamp: string | undefined;
   readonly name?: string;
+  readonly tenant?: string;
   readonly version?: number;
   readonly formerId?: string;
   readonly awaitsCode?: true;

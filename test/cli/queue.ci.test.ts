@@ -179,3 +179,35 @@ test('`quorate queue` lists, pauses and resumes stored schedules', async () => {
   expect(await json('queue schedules --limit 2')).toHaveLength(2);
   await fails('queue pause a/é adda', 'item-not-found');
 });
+
+test('`quorate queue` lists tenants by backlog, and shows, pauses, resumes and purges one', async () => {
+  const { store, flags } = await deploy('embedded');
+  const { text, json, fails } = cli(flags);
+  const queue = store.queue('hooks', bytes, { tenants: { concurrency: 5 } });
+  const tenants = ['b', 'b', 'b', 'a', 'a', ...Array.from({ length: 150 }, (_, at) => `t${at}`)];
+  await queue.pushMany(tenants.map((tenant) => ({ value: Uint8Array.of(49), tenant })));
+  await queue.tenant('a').set({ rateLimit: { points: 2, perMs: 500 } });
+  expect(await text('queue pause hooks --tenant b')).toContain('3 unfinished items');
+  expect(await text('queue tenants hooks --limit 2')).toMatch(
+    /\nb +paused +3 .*\na +active +2 .*rateLimit 2\/500ms \(override\), concurrency 5$/,
+  );
+  expect(await json('queue tenants hooks --limit 999')).toHaveLength(152);
+  expect(await text('queue')).toContain('active, 1 held tenant');
+  expect(await json('queue items hooks --tenant a')).toMatchObject([
+    { tenant: 'a' },
+    { tenant: 'a' },
+  ]);
+  await text('queue resume hooks --tenant b');
+  expect(await json('queue show hooks --tenant b')).toMatchObject({ paused: false, size: 3 });
+  // None of these may fall back on the whole queue.
+  for (const line of [
+    'purge hooks --tenant b',
+    'purge hooks waiting --tenant b --yes',
+    'cancel hooks --all waiting --tenant b',
+    'pause hoks --tenant b',
+  ])
+    await fails(`queue ${line}`, 'invalid-config');
+  await expect(text('queue purge hooks --tenant= --yes')).rejects.toThrow();
+  expect(await json('queue purge hooks --tenant b --yes')).toEqual({ cancelled: 3 });
+  expect(await queue.size()).toBe(152);
+});

@@ -289,3 +289,38 @@ test("a server's roles decide which queues a user sees and changes", async () =>
   ]);
   expect(denied.map(({ code }) => code)).toEqual(Array(9).fill('access-denied'));
 });
+
+test("the console lists tenants by backlog, shows one's items, and pauses, resumes and purges it", async () => {
+  const { store, url } = await deploy('embedded');
+  const queue = store.queue('hooks');
+  const tenants = [markup, markup, ...Array.from({ length: 25 }, (_, at) => `t${at}`)];
+  await queue.pushMany(tenants.map((tenant, at) => ({ value: 1, tenant, id: `id/${at}` })));
+  const tenant = queue.tenant(markup);
+  await tenant.set({ concurrency: 7, sizeMax: Infinity });
+  await call(`${url}read-only/`, 'change-tenant', {
+    queue: 'hooks',
+    tenant: markup,
+    action: 'purge',
+  });
+  const { items, next: cursor } = await call(url, 'queue-tenants', { queue: 'hooks' });
+  expect((items as unknown[])[0]).toMatchObject({ name: markup, size: 2 });
+  expect((await call(url, 'queue-tenants', { queue: 'hooks', cursor })).items).toHaveLength(6);
+
+  const page = await pages.open(`${url}#/queues?queue=hooks`);
+  const section = page.getByRole('region', { name: 'Tenants' });
+  await section.getByText('Concurrency: 7 (override) · Size limit: ∞ (override)').waitFor();
+  await section.getByRole('link').first().click();
+  const shown = page.getByRole('link', { name: /^id\// });
+  await until("only the tenant's items", async () => (await shown.count()) === 2);
+  expect(await page.getByRole('button', { name: 'Cancel all' }).count()).toBe(0);
+  for (const [action, after] of [
+    ['Pause', { paused: true }],
+    ['Resume', { paused: false }],
+    ['Purge', { size: 0 }],
+  ] as const) {
+    await section.getByRole('button', { name: action }).click();
+    await confirm(page, action);
+    expect(await tenant.get()).toMatchObject(after);
+  }
+  expect(await queue.size()).toBe(25);
+});

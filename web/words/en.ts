@@ -1,5 +1,6 @@
 /** The console's English labels. Other languages have the same entries. */
 import { problemsEn } from './problem-texts.ts';
+import { tenantsEn } from './tenant-texts.ts';
 
 export const en = {
   overview: 'Overview',
@@ -380,6 +381,8 @@ export const en = {
   onInstance: (name: string) => `on ${name}`,
   until: (time: string) => `until ${time}`,
   timedOut: 'timed out',
+  tenant: 'Tenant',
+  tenants: tenantsEn,
   storedSchedules: {
     title: 'Schedules',
     find: 'Schedule ID starts with',

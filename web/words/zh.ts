@@ -1,6 +1,7 @@
 /** The console in Chinese. */
 import type { Words } from './en.ts';
 import { problemsZh } from './problem-texts.ts';
+import { tenantsZh } from './tenant-texts.ts';
 
 export const zh: Words = {
   overview: '概览',
@@ -369,6 +370,8 @@ export const zh: Words = {
   onInstance: (name) => `在 ${name} 上`,
   until: (time) => `直到 ${time}`,
   timedOut: '已超时',
+  tenant: '租户',
+  tenants: tenantsZh,
   storedSchedules: {
     title: '定时计划',
     find: '计划 ID 前缀',

@@ -19,7 +19,7 @@ import {
 
 const since = 'tenants';
 const feature = 'tenants';
-export const tenantsListedMax = 1_000;
+export const tenantsListedMax = 100;
 
 const tenantFields = { queue: is.name, tenant: is.name, holding: is.optional(fenceShape) };
 const tenantShape = is.object(tenantFields);
@@ -48,11 +48,21 @@ export const listTenants = rule({
   name: 'tenants',
   since,
   query: true,
-  args: is.object({ queue: is.name, limit: is.between(1, tenantsListedMax) }),
-  run(view, { queue, limit }): DescribedTenant[] {
+  args: is.object({
+    queue: is.name,
+    limit: is.between(1, tenantsListedMax),
+    after: is.optional(is.text),
+  }),
+  run(
+    view,
+    { queue, limit, after = '' },
+  ): { tenants: DescribedTenant[]; next: string | undefined } {
     const layout = openNativeQueue(view, 'read', queue, feature);
-    const entries = layout.order.tenants.backlogs.slice('', limit);
-    return entries.map((entry) => describe(layout, entry.slice(sortableLength)));
+    const entries = layout.order.tenants.backlogs.slice(after, limit + 1);
+    const tenants = entries
+      .slice(0, limit)
+      .map((entry) => describe(layout, entry.slice(sortableLength)));
+    return { tenants, next: entries.length > limit ? entries[limit - 1] : undefined };
   },
 });
 

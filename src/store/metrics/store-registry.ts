@@ -47,7 +47,7 @@ export function storeRegistry(core: Core): Registry {
   );
   ofQueues(
     'queue_oldest_age_seconds',
-    'How long the oldest waiting item has been due.',
+    'How long the oldest waiting item has been due, leaving out held tenants and groups.',
     ['queue'],
     ({ name, oldestAgeMs }) => [[{ queue: name }, oldestAgeMs / 1000]],
   );
@@ -56,6 +56,12 @@ export function storeRegistry(core: Core): Registry {
     'Items that wait for a worker with a higher version, or with a patch.',
     ['queue'],
     ({ name, awaitingCode = 0 }) => [[{ queue: name }, awaitingCode]],
+  );
+  ofQueues(
+    'queue_held_tenants',
+    'Tenants that are paused, or whose limits hold their waiting items.',
+    ['queue'],
+    ({ name, heldTenants }) => (heldTenants === undefined ? [] : [[{ queue: name }, heldTenants]]),
   );
   ofQueues(
     'workflow_dropped_events_total',

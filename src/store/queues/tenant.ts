@@ -128,7 +128,18 @@ export class Tenant<Value> {
   async purge(options: WriteOptions = {}): Promise<number> {
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     options = readOptions(options, writeOptionNames);
-    return purgeInPages((from) => this.#write(purgeTenant, { from }, options));
+    let cancelled = 0;
+    let from: TenantPurged['from'];
+    try {
+      do {
+        const page: TenantPurged = await this.#write(purgeTenant, { from }, options);
+        cancelled += page.count;
+        from = page.from;
+      } while (from !== undefined);
+      return cancelled;
+    } catch (error) {
+      throw cancelled > 0 ? withOutcome(error, true) : error;
+    }
   }
 
   /** Like a push, it waits for the queue's options, so that it overtakes no push. */
@@ -147,25 +158,8 @@ export class Tenant<Value> {
   }
 }
 
-/** Returns the number of cancelled items. */
-export async function purgeInPages(
-  purge: (from: TenantPurged['from']) => Promise<TenantPurged>,
-): Promise<number> {
-  let cancelled = 0;
-  try {
-    for (let from: TenantPurged['from']; ;) {
-      const page = await purge(from);
-      cancelled += page.count;
-      from = page.from;
-      if (from === undefined) return cancelled;
-    }
-  } catch (error) {
-    throw cancelled > 0 ? withOutcome(error, true) : error;
-  }
-}
-
 /** @param offsetMs from cluster time to this process's clock */
-function tenantInfo(tenant: DescribedTenant, offsetMs: number): TenantInfo {
+export function tenantInfo(tenant: DescribedTenant, offsetMs: number): TenantInfo {
   const { name, counts, limits, overrides = {}, isPaused, hold, heldUntilMs } = tenant;
   return {
     name: nameOfWire(name),

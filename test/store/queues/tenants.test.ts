@@ -365,6 +365,9 @@ describe('the oldest age', () => {
     await t.queue.pushMany(itemsOf('acme', 200));
     await t.pass(5_000);
     expect(await t.store.queues()).toMatchObject([{ oldestAgeMs: 0, heldTenants: 1 }]);
+    const metrics = await t.store.metrics();
+    expect(metrics).toContain('quorate_queue_held_tenants{queue="q"} 1');
+    expect(metrics).not.toContain('acme');
     await t.queue.push(0, { tenant: 'b' });
     await t.pass(300);
     expect(await ageOf(t)).toBe(300);

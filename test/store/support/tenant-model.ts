@@ -293,7 +293,7 @@ export class TenantTrial {
   }
 
   #checkCounts(): void {
-    const listed = this.#rig.run(tenants.listTenants, { queue, limit: 10 });
+    const listed = this.#rig.run(tenants.listTenants, { queue, limit: 10 }).tenants;
     const sizes = listed.map(({ name }) => this.#of(name).length);
     expect(sizes).toEqual(sizes.toSorted((a, b) => b - a));
     for (const tenant of names) {

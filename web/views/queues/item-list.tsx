@@ -12,13 +12,20 @@ import { ItemRows } from './item-rows.tsx';
 export function ItemList({
   queue: { name: queue, native },
   state,
+  tenant,
 }: {
   queue: QueueSummary;
   state: ItemState;
+  tenant: string | undefined;
 }) {
   const text = words.value;
   const [order, setOrder] = useState(native && isFinished(state) ? 'newest' : 'oldest');
-  const pages = usePages<ItemPage>('queue-items', { queue, state, reverse: order === 'newest' });
+  const pages = usePages<ItemPage>('queue-items', {
+    queue,
+    state,
+    tenant,
+    reverse: order === 'newest',
+  });
   return (
     <>
       <div class="tools">
@@ -36,7 +43,8 @@ export function ItemList({
             }}
           />
         )}
-        {pages.value && pages.value.total > 0 && (
+        {/* They would change the other tenants' items too. */}
+        {tenant === undefined && pages.value && pages.value.total > 0 && (
           <BulkActions queue={queue} state={state} page={pages.value} />
         )}
       </div>

@@ -89,6 +89,7 @@ function Details({ item }: { readonly item: ItemDetails }) {
               ', ',
             ) || undefined,
           [text.priority]: item.priority || undefined,
+          [text.tenant]: item.tenant,
           [text.group]: item.group,
           [text.instance]: item.by,
           [text.added]: item.pushedMs && timeText(item.pushedMs),

@@ -69,10 +69,12 @@ function Row({
   const notes = [
     state === undefined && text.states[item.state],
     name,
+    item.tenant,
     awaitsCode && text.awaitsCode,
     attempts > 1 && text.attemptCount(attempts),
     pushedMs && timeText(pushedMs),
   ];
+  const tenant = route.value.details.get('tenant');
   const content = (
     <>
       <strong class="code">{id}</strong>
@@ -86,7 +88,7 @@ function Row({
   return (
     <a
       class="item-row"
-      href={linkTo('queues', { queue, state: item.state, id })}
+      href={linkTo('queues', { queue, state: item.state, id, ...(tenant && { tenant }) })}
       aria-current={id === route.value.details.get('id') ? 'true' : undefined}
     >
       {content}

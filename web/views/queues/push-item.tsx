@@ -21,8 +21,10 @@ import { words } from '../../words/words.ts';
 export function PushItem({
   queue,
   original,
+  hasTenants = original?.tenant !== undefined,
 }: {
   readonly queue: string;
+  readonly hasTenants?: boolean;
   readonly original?: ItemDetails;
 }) {
   const text = words.value;
@@ -36,6 +38,7 @@ export function PushItem({
   const [id, setId] = useState(
     () => `console-${crypto.getRandomValues(new Uint8Array(6)).toHex()}`,
   );
+  const [tenant, setTenant] = useState(original?.tenant ?? '');
   const run = async (): Promise<void> => {
     const payload = typedValue(typed, form, before).toBase64();
     await call('push-item', {
@@ -43,6 +46,7 @@ export function PushItem({
       id: id.trim(),
       payload,
       name,
+      tenant: tenant || undefined,
       group,
       version,
       priority: priority || undefined,
@@ -52,6 +56,7 @@ export function PushItem({
   return (
     <Dialog title={text.pushTo(queue)} action={text.push} run={run}>
       <TextField label={text.itemId} value={id} change={setId} isCode required />
+      {hasTenants && <TextField label={text.tenant} value={tenant} change={setTenant} isCode />}
       {original ? (
         <Properties
           values={{

@@ -1,6 +1,7 @@
 /** One queue: its metrics, a tab for each state, and the selected item next to the list. */
 import { useState } from 'preact/hooks';
-import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
+import type { Paged } from '../../../src/console/protocol.ts';
+import type { QueueSummary, TenantSummary } from '../../../src/console/queue-protocol.ts';
 import { type ItemState, itemStates } from '../../../src/primitives/queue/lifecycle.ts';
 import { DialogButton } from '../../parts/action.tsx';
 import { Notice } from '../../parts/basics.tsx';
@@ -18,10 +19,12 @@ import { ItemPanel } from './item-panel.tsx';
 import { SearchForm, SearchResults } from './item-search.tsx';
 import { PushItem } from './push-item.tsx';
 import { ScheduleList } from './schedule-list.tsx';
+import { TenantList } from './tenant-list.tsx';
 
 export function QueuePage({ name }: { readonly name: string }) {
   const text = words.value;
   const { value: queue, problem } = useQuery<QueueSummary>('queue', { queue: name });
+  const tenant = route.value.details.get('tenant') || undefined;
   // A store that is not finalized forgets a queue as soon as it is empty.
   if (queue?.native && !queue.exists)
     return (
@@ -35,7 +38,13 @@ export function QueuePage({ name }: { readonly name: string }) {
       <QueryProblem problem={problem} />
       {queue?.native === false && <Notice kind="warn">{text.notFinalized}</Notice>}
       {queue !== undefined && <Summary queue={queue} />}
-      {queue !== undefined && <Items queue={queue} />}
+      {queue !== undefined && tenant !== undefined && (
+        <TenantItems key={tenant} queue={queue} tenant={tenant} />
+      )}
+      {queue !== undefined && tenant === undefined && <Items queue={queue} />}
+      {queue?.heldTenants !== undefined && tenant === undefined && (
+        <TenantList queue={name} only={undefined} />
+      )}
       {queue?.hasSchedules && <ScheduleList queue={name} />}
     </div>
   );
@@ -63,7 +72,7 @@ function Summary({ queue }: { readonly queue: QueueSummary }) {
           <div class="tools">
             {native && mayChangeQueue(name) && (
               <DialogButton label={text.newItem}>
-                <PushItem queue={name} />
+                <PushItem queue={name} hasTenants={queue.heldTenants !== undefined} />
               </DialogButton>
             )}
             <PauseButton queue={queue} />
@@ -73,6 +82,7 @@ function Summary({ queue }: { readonly queue: QueueSummary }) {
           values={{
             [text.oldest]: counts.waiting === 0 ? '–' : spanText(oldestAgeMs),
             [text.awaitsCode]: queue.awaitingCode && numberText(queue.awaitingCode),
+            [text.tenants.held]: queue.heldTenants ? numberText(queue.heldTenants) : undefined,
             [text.totalCompleted]: native ? numberText(totals.completed) : undefined,
             [text.totalFailed]: native ? numberText(totals.failed) : undefined,
             [text.concurrency]: limitText(concurrency),
@@ -91,7 +101,18 @@ function limitText(limit = Number.MAX_SAFE_INTEGER): string | undefined {
   return limit < Number.MAX_SAFE_INTEGER ? numberText(limit) : undefined;
 }
 
-function Items({ queue }: { readonly queue: QueueSummary }) {
+/** One tenant, and only its items. */
+function TenantItems({ queue, tenant }: { readonly queue: QueueSummary; readonly tenant: string }) {
+  const { value } = useQuery<Paged<TenantSummary>>('queue-tenants', { queue: queue.name, tenant });
+  return (
+    <>
+      <TenantList queue={queue.name} only={tenant} />
+      {value && <Items queue={{ ...queue, counts: value.items[0]!.counts }} tenant={tenant} />}
+    </>
+  );
+}
+
+function Items({ queue, tenant }: { readonly queue: QueueSummary; readonly tenant?: string }) {
   const text = words.value;
   const { name, counts, native } = queue;
   const { details } = route.value;
@@ -103,7 +124,9 @@ function Items({ queue }: { readonly queue: QueueSummary }) {
   );
   const state = itemStates.find((each) => each === details.get('state')) ?? initial;
   const id = details.get('id') || undefined;
-  const [search, setSearch] = useSearch(name);
+  const [ofQueue, setSearch] = useSearch(name);
+  const search = tenant === undefined ? ofQueue : undefined;
+  const place = { queue: name, ...(tenant && { tenant }) };
   return (
     <>
       <nav class="state-tabs" aria-label={text.items}>
@@ -111,7 +134,7 @@ function Items({ queue }: { readonly queue: QueueSummary }) {
           <a
             key={each}
             data-state={each}
-            href={linkTo('queues', { queue: name, state: each })}
+            href={linkTo('queues', { ...place, state: each })}
             aria-current={each === state && !search ? 'page' : undefined}
             onClick={() => setSearch(undefined)}
           >
@@ -120,13 +143,15 @@ function Items({ queue }: { readonly queue: QueueSummary }) {
           </a>
         ))}
       </nav>
-      {native && <SearchForm start={(filter) => setSearch(filter && newSearch(queue, filter))} />}
+      {native && !tenant && (
+        <SearchForm start={(filter) => setSearch(filter && newSearch(queue, filter))} />
+      )}
       <div class="queue-items">
         <section class="section item-list" aria-label={text.items}>
           {search ? (
             <SearchResults queue={name} search={search} setSearch={setSearch} />
           ) : (
-            <ItemList key={state} queue={queue} state={state} />
+            <ItemList key={state} queue={queue} state={state} tenant={tenant} />
           )}
         </section>
         {id !== undefined && (
@@ -135,7 +160,7 @@ function Items({ queue }: { readonly queue: QueueSummary }) {
             queue={name}
             id={id}
             onOpened={setInitial}
-            backLink={linkTo('queues', { queue: name, state })}
+            backLink={linkTo('queues', { ...place, state })}
           />
         )}
         {id === undefined && native && counts[state] > 0 && (

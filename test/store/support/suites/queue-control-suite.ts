@@ -10,6 +10,23 @@ import { fail, rejects } from '../rig.ts';
 import type { Define } from './feature-fixture.ts';
 
 export function queueControls(test: Define): void {
+  test('limits, pauses and purges a tenant on all instances', {
+    tenants: { concurrency: 1, sizeMax: 3 },
+  }, async (t) => {
+    await t.queue.pushMany([1, 2, 3].map((value) => ({ value, tenant: 'a', group: `g${value}` })));
+    const full = await rejects(t.other.push(4, { tenant: 'a' }), 'tenant-full');
+    expect(full.details).toMatchObject({ tenant: 'a' });
+    t.work((_, run) => t.seen.push(`${run.tenant} ${run.group}`) && t.gate, 5, [t.queue, t.other]);
+    await t.until(() => t.seen.length === 1);
+    await t.other.tenant('b').pause({ forMs: 50 });
+    await t.queue.push(0, { tenant: 'b' });
+    await t.until(() => t.seen.length === 2);
+    await t.other.tenant('a').set({ concurrency: 2 });
+    await t.until(() => t.seen.length === 3);
+    expect(await t.queue.tenant('a').purge()).toBe(3);
+    expect(t.seen).toEqual(['a g1', 'b undefined', 'a g2']);
+  });
+
   test("streams a job's output, and voids the attempt that failed", { retryMs: 0 }, async (t) => {
     await t.queue.push(1, { id: 'a' });
     const page = new Page();
