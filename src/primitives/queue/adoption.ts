@@ -67,8 +67,8 @@ export class Adoption {
   /** The sequence of the oldest item without a tenant that waits in the group, or has one of its slots. */
   #oldest(queue: Readonly<QueueState>, name: ByteString): number {
     if (name === '' || queue.groups === 0) return Infinity;
-    const { groupPrefix, ready } = this.#tenantless;
-    const group = this.#view.records.get<Group>(groupPrefix + name);
+    const { groups, ready } = this.#tenantless;
+    const group = groups.get(name);
     if (group === undefined) return Infinity;
     // Without `latestSequence`, its items started before the queue had tenants.
     const hasStarted = slotsOf(group, queue.settings.groupConcurrency) > 0;

@@ -1,10 +1,11 @@
 /**
  * The indexes that order the waiting items of one tenant, or those of a queue that have no tenant. A tenant's
- * share one tree, which is a single record while it has few items. The stored layout must stay compatible.
+ * share one tree, whose root is in the tenant's record, as is one of its groups. So a small tenant is one record.
+ * The stored layout must stay compatible.
  */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
-import { firstUnder, type Index, SortedSet, Subset } from '../records/sorted-set.ts';
+import { firstUnder, type Index, type Page, SortedSet, Subset } from '../records/sorted-set.ts';
 import { type LaneGroup, VersionLanes } from './version-lanes.ts';
 
 /** Ends the entry of an item that awaits its backup, and so blocks its group. No id has it. */
@@ -28,9 +29,101 @@ export interface Group extends LaneGroup {
   behind?: string | undefined;
 }
 
+interface Groups {
+  get(name: ByteString): Group | undefined;
+  /** Returns it for modification, if it exists. */
+  edit(name: ByteString): Group | undefined;
+  add(name: ByteString, group: Group): Group;
+  delete(name: ByteString): void;
+}
+
+/** The part of a tenant's record that these indexes own. */
+export interface IndexRoot extends Page {
+  /** Its one group that has no record of its own, and how many have one. */
+  inline?: [name: ByteString, group: Group] | undefined;
+  apart?: number | undefined;
+}
+
+class GroupRecords implements Groups {
+  readonly #records: Records;
+  readonly #prefix: ByteString;
+  /** The group used last. Reusing its key saves building and hashing a string per access. */
+  #last: { readonly name: ByteString; readonly key: ByteString } | undefined;
+
+  constructor(records: Records, prefix: ByteString) {
+    this.#records = records;
+    this.#prefix = prefix;
+  }
+
+  get(name: ByteString): Group | undefined {
+    return this.#records.get(this.#keyOf(name));
+  }
+
+  edit(name: ByteString): Group | undefined {
+    return this.#records.edit(this.#keyOf(name));
+  }
+
+  add(name: ByteString, group: Group): Group {
+    return this.#records.set(this.#keyOf(name), group);
+  }
+
+  delete(name: ByteString): void {
+    this.#records.delete(this.#keyOf(name));
+  }
+
+  #keyOf(name: ByteString): ByteString {
+    if (this.#last?.name !== name) this.#last = { name, key: this.#prefix + name };
+    return this.#last.key;
+  }
+}
+
+/** The tenant's record must exist. */
+class TenantGroups implements Groups {
+  readonly #records: Records;
+  readonly #key: ByteString;
+  readonly #apart: GroupRecords;
+
+  constructor(records: Records, key: ByteString) {
+    this.#records = records;
+    this.#key = key;
+    this.#apart = new GroupRecords(records, `${key}/`);
+  }
+
+  get(name: ByteString): Group | undefined {
+    const { inline, apart } = this.#records.get<IndexRoot>(this.#key)!;
+    if (inline?.[0] === name) return inline[1];
+    return apart ? this.#apart.get(name) : undefined;
+  }
+
+  edit(name: ByteString): Group | undefined {
+    const { inline, apart } = this.#records.edit<IndexRoot>(this.#key);
+    if (inline?.[0] === name) return inline[1];
+    return apart && this.#apart.get(name) ? this.#apart.edit(name) : undefined;
+  }
+
+  add(name: ByteString, group: Group): Group {
+    const root = this.#records.edit<IndexRoot>(this.#key);
+    if (root.inline === undefined) {
+      root.inline = [name, group];
+      return this.edit(name)!;
+    }
+    root.apart = (root.apart ?? 0) + 1;
+    return this.#apart.add(name, group);
+  }
+
+  delete(name: ByteString): void {
+    const root = this.#records.edit<IndexRoot>(this.#key);
+    if (root.inline?.[0] === name) root.inline = undefined;
+    else {
+      root.apart = root.apart! - 1 || undefined;
+      this.#apart.delete(name);
+    }
+  }
+}
+
 export interface OrderIndexes {
   readonly tenant: ByteString | undefined;
-  readonly groupPrefix: ByteString;
+  readonly groups: Groups;
   /** The waiting items. Entries: group, `/`, priority, sequence, id. */
   readonly ready: Index;
   /** The groups that may start an item. Entries: priority of the first item, round-robin turn, group. */
@@ -53,7 +146,7 @@ export function queueIndexes(records: Records, queue: ByteString): OrderIndexes 
   const index = (name: string): Index => new SortedSet(records, `#${name}/${queue}`);
   return {
     tenant: undefined,
-    groupPrefix: `#group/${queue}/`,
+    groups: new GroupRecords(records, `#group/${queue}/`),
     ready: index('ready'),
     rotation: index('rotation'),
     suspects: index('suspects'),
@@ -61,17 +154,17 @@ export function queueIndexes(records: Records, queue: ByteString): OrderIndexes 
   };
 }
 
-/** @param key the tenant's record. The others follow it, so that they share its page on disk. */
+/** @param key that of the tenant's record */
 export function tenantIndexes(
   records: Records,
   key: ByteString,
   tenant: ByteString,
 ): TenantIndexes {
-  const tree = new SortedSet(records, `${key}/`);
+  const tree = new SortedSet(records, key, true);
   const index = (mark: string): Index => new Subset(tree, mark);
   return {
     tenant,
-    groupPrefix: `${key}/g`,
+    groups: new TenantGroups(records, key),
     ready: index('r'),
     rotation: index('g'),
     suspects: index('s'),

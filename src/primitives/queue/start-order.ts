@@ -69,8 +69,6 @@ export class StartOrder {
   readonly #retrying: SortedSet;
   readonly #turnsKey: ByteString;
   readonly #view: NativeView;
-  /** The group used last. Reusing its key saves building and hashing a string per access. */
-  #last: (GroupRef & { readonly key: ByteString }) | undefined;
 
   constructor(view: NativeView, queue: ByteString) {
     const { records } = view;
@@ -89,7 +87,7 @@ export class StartOrder {
   }
 
   group({ group = '', tenant }: GroupRef): Group | undefined {
-    return this.#records.get(this.#keyOf(this.indexesOf(tenant), group));
+    return this.indexesOf(tenant).groups.get(group);
   }
 
   /** @param skipsFullGroups prefers one of the next few suspects if the first one's group is full */
@@ -283,7 +281,7 @@ export class StartOrder {
       group.entry = entry;
     }
     if (priority === undefined && slotsOf(group, 1) === 0 && group.lanes === undefined) {
-      this.#records.delete(this.#keyOf(indexes, name));
+      indexes.groups.delete(name);
       if (tenant === undefined) queue.groups--;
     }
   }
@@ -307,18 +305,11 @@ export class StartOrder {
     return priority !== undefined && priority < noPriority ? priority : noPriority;
   }
 
-  #keyOf({ tenant, groupPrefix }: OrderIndexes, group: ByteString): ByteString {
-    if (this.#last?.group !== group || this.#last.tenant !== tenant)
-      this.#last = { group, tenant, key: groupPrefix + group };
-    return this.#last.key;
-  }
-
   #edit(queue: QueueState, indexes: OrderIndexes, name: ByteString): Group {
-    const key = this.#keyOf(indexes, name);
-    const known = this.#records.edit<Group | undefined>(key);
+    const known = indexes.groups.edit(name);
     if (known !== undefined) return known;
     if (indexes.tenant === undefined) queue.groups++;
     const group = { running: 0, retrying: 0, turn: ++queue.sequence, entry: undefined };
-    return this.#records.set<Group>(key, group);
+    return indexes.groups.add(name, group);
   }
 }

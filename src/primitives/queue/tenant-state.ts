@@ -5,6 +5,7 @@
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import type { ItemState } from './lifecycle.ts';
+import type { IndexRoot } from './order-indexes.ts';
 import { type QueueSettings, type QueueState, rateShape } from './queue-state.ts';
 import { throttledUntil } from './start-rate.ts';
 
@@ -18,7 +19,7 @@ export type Limits = is.Infer<typeof limitsShape>;
 /** Why none of a tenant's items may start. */
 export type Hold = 'pause' | 'concurrency' | 'rateLimit';
 
-export interface TenantState {
+export interface TenantState extends IndexRoot {
   /** Its place in the round-robin among tenants. */
   turn: number;
   readonly counts: Record<ItemState, number>;
@@ -48,6 +49,8 @@ export const tenantKey = (queue: ByteString, name: ByteString): ByteString =>
 
 export function newTenant(turn: number): TenantState {
   return {
+    keys: [],
+    inline: undefined,
     turn,
     counts: {
       waiting: 0,

@@ -47,3 +47,14 @@ it.each([
   expect(set.sliceBack(sortable(count - 54), 1)).toEqual([sortable(count - 55)]);
   expect(get).toHaveBeenCalledTimes(reads);
 });
+
+it("an embedded root keeps its record's other fields, while it splits and empties", () => {
+  const records = new Records(newStore());
+  records.set('#owner', { keys: [], name: 'mine' });
+  const set = new SortedSet(records, '#owner', true);
+  const entries = Array.from({ length: 5_000 }, (_, at) => sortable(at));
+  for (const entry of entries) set.add(entry);
+  expect(set.slice('', Infinity)).toEqual(entries);
+  for (const entry of entries) set.delete(entry);
+  expect([set.isEmpty, records.get('#owner')]).toEqual([true, { keys: [], name: 'mine' }]);
+});

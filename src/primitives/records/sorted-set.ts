@@ -7,7 +7,7 @@
 import type { ByteString } from '../byte-string.ts';
 import type { Records } from './records.ts';
 
-interface Page {
+export interface Page {
   /** In a branch, `keys[i]` is the lower bound of `children[i + 1]`. */
   keys: string[];
   children?: ByteString[] | undefined;
@@ -20,14 +20,20 @@ const uncachedDepth = 3;
 export class SortedSet {
   readonly #records: Records;
   readonly #root: ByteString;
+  readonly #isEmbedded: boolean;
 
-  /** @param root the record that holds the root page; an empty set has none */
-  constructor(records: Records, root: ByteString) {
+  /**
+   * @param root the record that holds the root page; an empty set has none
+   * @param isEmbedded that record has other fields too. Its owner creates it with empty `keys`, and deletes it.
+   */
+  constructor(records: Records, root: ByteString, isEmbedded = false) {
+    this.#isEmbedded = isEmbedded;
     this.#records = records;
     this.#root = root;
   }
 
   get isEmpty(): boolean {
+    if (this.#isEmbedded) return this.first() === undefined;
     return this.#records.get(this.#root) === undefined;
   }
 
@@ -69,10 +75,8 @@ export class SortedSet {
     const root = records.get<Page>(this.#root) ?? records.set<Page>(this.#root, { keys: [] });
     const split = this.#insert(this.#root, root, entry, leafKeysMax, 0);
     if (split === undefined) return;
-    records.set<Page>(this.#root, {
-      keys: [split.bound],
-      children: [this.#allocate(root), split.right],
-    });
+    const left = this.#allocate({ keys: root.keys, children: root.children });
+    this.#setRoot(root, { keys: [split.bound], children: [left, split.right] });
   }
 
   delete(entry: string): void {
@@ -82,7 +86,7 @@ export class SortedSet {
     this.#remove(this.#root, root, entry);
     if (root.children?.length !== 1) return;
     const only = root.children[0]!;
-    records.set(this.#root, records.get(only));
+    this.#setRoot(root, records.get(only)!);
     records.delete(only);
   }
 
@@ -91,6 +95,11 @@ export class SortedSet {
     if (page === undefined) return;
     for (const child of page.children ?? []) this.clear(child);
     this.#records.delete(key);
+  }
+
+  #setRoot(root: Page, { keys, children }: Page): void {
+    const page = { keys, children };
+    this.#records.set(this.#root, this.#isEmbedded ? Object.assign(root, page) : page);
   }
 
   #collect(key: ByteString, after: string, limit: number, found: string[]): void {
@@ -160,7 +169,8 @@ export class SortedSet {
     if (at <= 1) keys.shift();
     else keys.splice(at - 1, 1);
     if ((children ?? keys).length > 0) return false;
-    this.#records.delete(key);
+    if (this.#isEmbedded && key === this.#root) this.#records.edit<Page>(key).children = undefined;
+    else this.#records.delete(key);
     return true;
   }
 
