@@ -86,9 +86,9 @@ function rejectOverflow(view: NativeView, pushes: readonly Push[]): void {
     const layout = RecordLayout.of(view, queue);
     const tenant = layout.order.tenants.get(name);
     const { sizeMax } = limitsOf(layout.state.settings, tenant);
-    if (sizeMax === undefined || !addsItem(layout, push)) continue;
-    const ids = added.getOrInsertComputed(`${queue}/${name}`, () => new Set()).add(id);
     const size = tenant === undefined ? 0 : sizeOf(tenant);
+    if (sizeMax === undefined || size + pushes.length <= sizeMax || !addsItem(layout, push)) continue;
+    const ids = added.getOrInsertComputed(`${queue}/${name}`, () => new Set()).add(id);
     if (size + ids.size <= sizeMax) continue;
     const details = {
       queue: unescaped(toText(queue)),

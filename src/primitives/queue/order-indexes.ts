@@ -136,12 +136,6 @@ export interface OrderIndexes {
   readonly lanes: VersionLanes;
 }
 
-export interface TenantIndexes extends OrderIndexes {
-  readonly tenant: ByteString;
-  /** All its items. Entries: state, and then as in that state's index of the queue. */
-  readonly items: Index;
-}
-
 export function queueIndexes(records: Records, queue: ByteString): OrderIndexes {
   const index = (name: string): Index => new SortedSet(records, `#${name}/${queue}`);
   return {
@@ -154,23 +148,37 @@ export function queueIndexes(records: Records, queue: ByteString): OrderIndexes 
   };
 }
 
-/** @param key that of the tenant's record */
-export function tenantIndexes(
-  records: Records,
-  key: ByteString,
-  tenant: ByteString,
-): TenantIndexes {
-  const tree = new SortedSet(records, key, true);
-  const index = (mark: string): Index => new Subset(tree, mark);
-  return {
-    tenant,
-    groups: new TenantGroups(records, key),
-    ready: index('r'),
-    rotation: index('g'),
-    suspects: index('s'),
-    lanes: new VersionLanes(index('R'), index('G'), index('S')),
-    items: index('i'),
-  };
+export class TenantIndexes implements OrderIndexes {
+  readonly tenant: ByteString;
+  readonly groups: Groups;
+  readonly ready: Index;
+  readonly rotation: Index;
+  /** All its items. Entries: state, and then as in that state's index of the queue. */
+  readonly items: Index;
+  readonly #tree: SortedSet;
+
+  /** @param key that of the tenant's record */
+  constructor(records: Records, key: ByteString, tenant: ByteString) {
+    this.#tree = new SortedSet(records, key, true);
+    this.tenant = tenant;
+    this.groups = new TenantGroups(records, key);
+    this.ready = this.#index('r');
+    this.rotation = this.#index('g');
+    this.items = this.#index('i');
+  }
+
+  // Most commands need neither of these, and each may be about another tenant.
+  get suspects(): Index {
+    return this.#index('s');
+  }
+
+  get lanes(): VersionLanes {
+    return new VersionLanes(this.#index('R'), this.#index('G'), this.#index('S'));
+  }
+
+  #index(mark: string): Index {
+    return new Subset(this.#tree, mark);
+  }
 }
 
 /** How many of the group's slots are taken. */

@@ -10,12 +10,14 @@ import { firstUnder, SortedSet, Subset } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
 import type { ItemState } from './lifecycle.ts';
-import { type TenantIndexes, tenantIndexes } from './order-indexes.ts';
+import { TenantIndexes } from './order-indexes.ts';
 import { entryOf, type QueueState, type RecordItem } from './queue-state.ts';
 import { armQueue } from './queue-timers.ts';
 import { countStart } from './start-rate.ts';
 import {
+  countOf,
   forever,
+  placeOf,
   holdOf,
   limitsOf,
   newTenant,
@@ -89,7 +91,7 @@ export class TenantOrder {
   /** Records that one of its items enters (1) or leaves (-1) its state. */
   count(queue: QueueState, name: ByteString, item: RecordItem, change: 1 | -1): void {
     const tenant = this.edit(queue, name);
-    tenant.counts[item.state] += change;
+    tenant.counts[placeOf[item.state]]! += change;
     const entry = stateMarks[item.state] + entryOf(item);
     if (change === 1) this.indexes(name).items.add(entry);
     else this.indexes(name).items.delete(entry);
@@ -141,7 +143,9 @@ export class TenantOrder {
       tenant.pausedUntilMs = undefined;
       tenant.resumedMs = nowMs;
     }
-    const { waiting, completed, failed, cancelled } = tenant.counts;
+    const windowEndsMs = (tenant.starts.at(-1)?.lastMs ?? -forever) + (limits.rateLimit?.perMs ?? 0);
+    if (windowEndsMs <= nowMs) tenant.starts.length = 0;
+    const waiting = countOf(tenant, 'waiting');
     const isIdle = waiting === 0 && tenant.pausedUntilMs === undefined;
     const hold = isIdle ? undefined : holdOf(tenant, limits, nowMs, Math.min(tenant.suspects, 1));
     if (tenant.hold !== undefined && tenant.hold !== 'pause') tenant.limitedMs = nowMs;
@@ -156,19 +160,19 @@ export class TenantOrder {
     tenant.turns = turns;
 
     const size = sizeOf(tenant);
-    const isListed = size + failed > 0 || (tenant.overrides ?? tenant.pausedUntilMs) !== undefined;
-    const backlog = isListed ? sortable(sizeMax - size) + name : undefined;
+    const isListed = size + countOf(tenant, 'failed') > 0 || (tenant.overrides ?? tenant.pausedUntilMs) !== undefined;
+    const backlog = isListed ? size : undefined;
     if (backlog !== tenant.backlog) {
-      if (backlog !== undefined) this.backlogs.add(backlog);
-      if (tenant.backlog !== undefined) this.backlogs.delete(tenant.backlog);
+      if (backlog !== undefined) this.backlogs.add(sortable(sizeMax - backlog) + name);
+      if (tenant.backlog !== undefined) this.backlogs.delete(sortable(sizeMax - tenant.backlog) + name);
       tenant.backlog = backlog;
     }
 
     let wakeMs = Math.min(hold?.untilMs ?? forever, suspectsHold?.untilMs ?? forever);
-    if (!isListed && completed + cancelled === 0) {
+    if (!isListed && tenant.counts.every((count) => count === 0)) {
       // Without its starts, a tenant that pushes one item at a time would never be limited.
-      wakeMs = (tenant.starts.at(-1)?.lastMs ?? -forever) + (limits.rateLimit?.perMs ?? 0);
-      if (wakeMs <= nowMs) return this.#delete(queue, name, tenant);
+      if (windowEndsMs <= nowMs) return this.#delete(queue, name, tenant);
+      wakeMs = windowEndsMs;
     }
     if (wakeMs !== forever) timers.arm(tenant, wakeMs, timerKinds.tenant, `${this.#queue}/${name}`);
   }
@@ -183,14 +187,14 @@ export class TenantOrder {
   }
 
   #turnsOf(queue: QueueState, name: ByteString, { turn }: TenantState): string[] {
-    const { rotation, lanes } = this.indexes(name);
+    const indexes = this.indexes(name);
     const turns: string[] = [];
     const add = (lane: string, first: string | undefined): void => {
       if (first === undefined) return;
       turns.push(turnMark + lane + first.slice(0, sortableLength) + sortable(turn) + name);
     };
-    add(mainLane, rotation.first());
-    for (const lane of lanesUpTo(queue, Infinity)) add(lane, firstUnder(lanes.rotation, lane));
+    add(mainLane, indexes.rotation.first());
+    for (const lane of lanesUpTo(queue, Infinity)) add(lane, firstUnder(indexes.lanes.rotation, lane));
     return turns;
   }
 
@@ -215,7 +219,7 @@ export class TenantOrder {
   #select(name: ByteString): { readonly key: ByteString; readonly indexes: TenantIndexes } {
     if (this.#last?.indexes.tenant === name) return this.#last;
     const key = tenantKey(this.#queue, name);
-    this.#last = { key, indexes: tenantIndexes(this.#view.records, key, name) };
+    this.#last = { key, indexes: new TenantIndexes(this.#view.records, key, name) };
     return this.#last;
   }
 }

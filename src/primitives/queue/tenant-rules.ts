@@ -3,17 +3,20 @@ import { type ByteString, sortableLength } from '../byte-string.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { rule, type View } from '../view.ts';
+import { type ItemState, itemStates } from './lifecycle.ts';
 import { purgedPerCall } from './manage.ts';
 import { openNativeQueue } from './open-queue.ts';
 import { rateShape } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import {
+  countOf,
   forever,
   type Hold,
   holdOf,
   type Limits,
   limitsOf,
   newTenant,
+  sizeOf,
   type TenantState,
 } from './tenant-state.ts';
 
@@ -25,8 +28,10 @@ const tenantFields = { queue: is.name, tenant: is.name, holding: is.optional(fen
 const tenantShape = is.object(tenantFields);
 export type TenantRef = is.Infer<typeof tenantShape>;
 
-export interface DescribedTenant extends Pick<TenantState, 'counts' | 'overrides'> {
+export interface DescribedTenant extends Pick<TenantState, 'overrides'> {
   readonly name: ByteString;
+  readonly size: number;
+  readonly counts: Record<ItemState, number>;
   readonly limits: Limits;
   readonly isPaused: boolean;
   readonly hold: Hold | undefined;
@@ -68,12 +73,24 @@ export const listTenants = rule({
 
 function describe({ order, state, view }: RecordLayout, name: ByteString): DescribedTenant {
   const tenant = order.tenants.get(name) ?? newTenant(0);
-  const { counts, overrides, pausedUntilMs = 0 } = tenant;
+  const { overrides, pausedUntilMs = 0 } = tenant;
+  const counts = Object.fromEntries(
+    itemStates.map((each) => [each, countOf(tenant, each)]),
+  ) as Record<ItemState, number>;
   const limits = limitsOf(state.settings, tenant);
   const hold = holdOf(tenant, limits, view.nowMs);
   const heldUntilMs = hold?.untilMs === forever ? undefined : hold?.untilMs;
   const isPaused = pausedUntilMs > view.nowMs;
-  return { name, counts, overrides, limits, isPaused, hold: hold?.by, heldUntilMs };
+  return {
+    name,
+    size: sizeOf(tenant),
+    counts,
+    overrides,
+    limits,
+    isPaused,
+    hold: hold?.by,
+    heldUntilMs,
+  };
 }
 
 /** Changes the given overrides, and keeps the others. Null removes one. */

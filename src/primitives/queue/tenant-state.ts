@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
-import type { ItemState } from './lifecycle.ts';
+import { type ItemState, itemStates } from './lifecycle.ts';
 import type { IndexRoot } from './order-indexes.ts';
 import { type QueueSettings, type QueueState, rateShape } from './queue-state.ts';
 import { throttledUntil } from './start-rate.ts';
@@ -22,7 +22,8 @@ export type Hold = 'pause' | 'concurrency' | 'rateLimit';
 export interface TenantState extends IndexRoot {
   /** Its place in the round-robin among tenants. */
   turn: number;
-  readonly counts: Record<ItemState, number>;
+  /** In the order of `itemStates`. With many tenants, each job reads and writes this record, so it must be small. */
+  readonly counts: number[];
   /** Its items that wait to run again after a crash. Together they reserve one slot and one start. */
   suspects: number;
   starts: QueueState['starts'];
@@ -36,9 +37,9 @@ export interface TenantState extends IndexRoot {
   /** When a limit, and when a pause, last held it. */
   limitedMs?: number;
   resumedMs?: number;
-  /** Its entries in the queue's indexes of turns, and of backlogs. */
+  /** Its entries in the queue's index of turns, and its size in that of backlogs. */
   turns: string[];
-  backlog: string | undefined;
+  backlog: number | undefined;
   timerMs: number | undefined;
 }
 
@@ -52,15 +53,7 @@ export function newTenant(turn: number): TenantState {
     keys: [],
     inline: undefined,
     turn,
-    counts: {
-      waiting: 0,
-      delayed: 0,
-      running: 0,
-      sleeping: 0,
-      completed: 0,
-      failed: 0,
-      cancelled: 0,
-    },
+    counts: itemStates.map(() => 0),
     suspects: 0,
     starts: [],
     turns: [],
@@ -69,8 +62,16 @@ export function newTenant(turn: number): TenantState {
   };
 }
 
-export function sizeOf({ counts }: Pick<TenantState, 'counts'>): number {
-  return counts.waiting + counts.delayed + counts.running + counts.sleeping;
+export const placeOf = Object.fromEntries(itemStates.map((state, at) => [state, at])) as Readonly<
+  Record<ItemState, number>
+>;
+
+export const countOf = ({ counts }: TenantState, state: ItemState): number =>
+  counts[placeOf[state]]!;
+
+export function sizeOf(tenant: TenantState): number {
+  const active = countOf(tenant, 'waiting') + countOf(tenant, 'running');
+  return active + countOf(tenant, 'delayed') + countOf(tenant, 'sleeping');
 }
 
 export function limitsOf(settings: QueueSettings, tenant: TenantState | undefined): Limits {
@@ -94,7 +95,7 @@ export function holdOf(
 ): { readonly by: Hold; readonly untilMs: number } | undefined {
   const pausedUntilMs = Math.max(tenant.pausedUntilMs ?? 0, tenant.purgingUntilMs ?? 0);
   if (pausedUntilMs > nowMs) return { by: 'pause', untilMs: pausedUntilMs };
-  if (tenant.counts.running + reserved >= concurrency)
+  if (countOf(tenant, 'running') + reserved >= concurrency)
     return { by: 'concurrency', untilMs: forever };
   if (rateLimit === undefined) return undefined;
   const untilMs =

@@ -14,7 +14,7 @@ import {
   type TenantPurged,
   type TenantRef,
 } from '../../primitives/queue/tenant-rules.ts';
-import { type Limits, sizeOf } from '../../primitives/queue/tenant-state.ts';
+import type { Limits } from '../../primitives/queue/tenant-state.ts';
 import type { Rule } from '../../primitives/view.ts';
 import { withOutcome } from '../backends/calls/failures.ts';
 import { nameOfWire, wireName } from '../backends/key-layout.ts';
@@ -160,10 +160,10 @@ export class Tenant<Value> {
 
 /** @param offsetMs from cluster time to this process's clock */
 export function tenantInfo(tenant: DescribedTenant, offsetMs: number): TenantInfo {
-  const { name, counts, limits, overrides = {}, isPaused, hold, heldUntilMs } = tenant;
+  const { name, size, counts, limits, overrides = {}, isPaused, hold, heldUntilMs } = tenant;
   return {
     name: nameOfWire(name),
-    size: sizeOf(tenant),
+    size,
     counts: ordinary(counts),
     limits: limitsOfWire(limits),
     overrides: limitsOfWire(overrides),

@@ -3,10 +3,15 @@ import { test } from 'vitest';
 import { json } from '../../../src/store.ts';
 import { simulateStore } from '../../../src/testing.ts';
 
-test("each endpoint gets its confirmed events in order, within its tenant's rate", { timeout: 300_000 }, async () => {
+test("each endpoint gets its confirmed events in order, within its tenant's rate", {
+  timeout: 300_000,
+}, async () => {
   let delivered: { tenant: string; id: number; atMs: number }[] = [];
   let next = 0;
-  const endpoint = { post: async (tenant: string, id: number) => void delivered.push({ tenant, id, atMs: Date.now() }) };
+  const endpoint = {
+    post: async (tenant: string, id: number) =>
+      void delivered.push({ tenant, id, atMs: Date.now() }),
+  };
   await simulateStore({
     instances: 2,
     calls: 2,
@@ -19,7 +24,12 @@ test("each endpoint gets its confirmed events in order, within its tenant's rate
       void hooks.work((id, run) => outside(endpoint).post(run.tenant!, id), { concurrency: 5 });
       return {
         async send(tenant: string, ids: number[]) {
-          const items = ids.map((value) => ({ value, tenant, group: `g${ids[0]}`, id: `${value}` }));
+          const items = ids.map((value) => ({
+            value,
+            tenant,
+            group: `g${ids[0]}`,
+            id: `${value}`,
+          }));
           await store.flush(() => hooks.pushMany(items));
           return ids;
         },
@@ -28,10 +38,14 @@ test("each endpoint gets its confirmed events in order, within its tenant's rate
     workload: ({ app, random }) => app.send(`t${random.below(2)}`, [next++, next++]),
     check({ outcomes }) {
       const firstAt = (id: number) => delivered.findIndex((each) => each.id === id);
-      const confirmed = outcomes.flatMap(({ state, value }) => (state === 'confirmed' ? [value as number[]] : []));
+      const confirmed = outcomes.flatMap(({ state, value }) =>
+        state === 'confirmed' ? [value as number[]] : [],
+      );
       return confirmed.every(([one, two]) => {
         const [first, second] = [firstAt(one!), firstAt(two!)];
-        return first >= 0 && second > first && delivered[second]!.atMs - delivered[first]!.atMs > 500;
+        return (
+          first >= 0 && second > first && delivered[second]!.atMs - delivered[first]!.atMs > 500
+        );
       });
     },
   });
