@@ -111,35 +111,11 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         return { json, text: `${done} ${changed} item${changed === 1 ? '' : 's'}${note}.` };
       },
     });
-    const toggle = (action: 'pause' | 'resume'): Subcommand => ({
-      operands: ['QUEUE', ...(positionals.length > 2 ? ['SCHEDULE'] : [])],
-      async run(name, id) {
-        const json = { paused: action === 'pause' };
-        if (id !== undefined) {
-          await applyToSchedule(store.core, name, action, id);
-          return { json, text: `Schedule "${printable(id)}" ${action}d.` };
-        }
-        // Pausing a misspelt name would create that queue and leave the real one running.
-        await existingQueue(store, name);
-        await open(name)[action]();
-        return {
-          json,
-          text: `Queue "${printable(name)}" ${action}d.`,
-        };
-      },
-    });
-    /** With `--tenant`, the subcommand applies to that tenant alone. */
-    const orTenant = (
-      whole: Subcommand,
-      run: (tenant: Tenant<Uint8Array>) => Promise<Output>,
-    ): Subcommand => {
-      if (tenant === undefined) return whole;
-      return {
-        operands: ['QUEUE'],
-        flags: [...(whole.flags ?? []), 'tenant'],
-        run: async (name) => run(open((await existingQueue(store, name)).name).tenant(tenant)),
-      };
-    };
+    const toggle = (action: 'pause' | 'resume'): Subcommand =>
+      orTenant(store, tenant, (own) => toggleTenant(own, action), {
+        operands: ['QUEUE', ...(positionals.length > 2 ? ['SCHEDULE'] : [])],
+        run: (name, id) => toggleQueue(store, action, { name, id }),
+      });
     return runSubcommand(
       'queue',
       { flags, positionals },
@@ -162,10 +138,10 @@ export function queueCommand(args: readonly string[]): Promise<number> {
               },
             ),
         },
-        show: orTenant(
-          { operands: ['QUEUE', 'ID'], run: (name, id) => showItem(open(name), id) },
-          showTenant,
-        ),
+        show: orTenant(store, tenant, showTenant, {
+          operands: ['QUEUE', 'ID'],
+          run: (name, id) => showItem(open(name), id),
+        }),
         output: {
           operands: ['QUEUE', 'ID'],
           run: (name, id) => followOutput(store, name, id, flags.json),
@@ -183,14 +159,11 @@ export function queueCommand(args: readonly string[]): Promise<number> {
             return { json: { sent: true, isAwaited }, text: `Sent "${printable(name)}".${note}` };
           },
         },
-        purge: orTenant(
-          {
-            operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
-            flags: ['yes'],
-            run: (name, state) => purge(store, { name, state, yes: flags.yes }),
-          },
-          (own) => purgeTenant(own, flags.yes),
-        ),
+        purge: orTenant(store, tenant, (own) => purgeTenant(own, flags.yes), {
+          operands: ['QUEUE', ...(positionals.length > 2 ? ['STATE'] : [])],
+          flags: ['yes'],
+          run: (name, state) => purge(store, { name, state, yes: flags.yes }),
+        }),
         tenants: {
           operands: ['QUEUE'],
           flags: ['limit'],
@@ -202,11 +175,44 @@ export function queueCommand(args: readonly string[]): Promise<number> {
           flags: ['limit', 'prefix'],
           run: (name) => listSchedules(store, name, flags),
         },
-        pause: orTenant(toggle('pause'), (own) => toggleTenant(own, 'pause')),
-        resume: orTenant(toggle('resume'), (own) => toggleTenant(own, 'resume')),
+        pause: toggle('pause'),
+        resume: toggle('resume'),
       },
     );
   });
+}
+
+/** With `--tenant`, a subcommand applies to that tenant instead of the whole queue. */
+function orTenant(
+  store: Store,
+  tenant: string | undefined,
+  run: (tenant: Tenant<Uint8Array>) => Promise<Output>,
+  whole: Subcommand,
+): Subcommand {
+  if (tenant === undefined) return whole;
+  return {
+    operands: ['QUEUE'],
+    flags: [...(whole.flags ?? []), 'tenant'],
+    run: async (name) =>
+      run(store.queue((await existingQueue(store, name)).name, bytes).tenant(tenant)),
+  };
+}
+
+/** With `id`, it pauses or resumes that schedule. */
+async function toggleQueue(
+  store: Store,
+  action: 'pause' | 'resume',
+  { name, id }: { readonly name: string; readonly id: string | undefined },
+): Promise<Output> {
+  const json = { paused: action === 'pause' };
+  if (id !== undefined) {
+    await applyToSchedule(store.core, name, action, id);
+    return { json, text: `Schedule "${printable(id)}" ${action}d.` };
+  }
+  // Pausing a misspelt name would create that queue and leave the real one running.
+  await existingQueue(store, name);
+  await store.queue(name, bytes)[action]();
+  return { json, text: `Queue "${printable(name)}" ${action}d.` };
 }
 
 async function existingQueue(store: Store, name: string): Promise<QueueRow> {
