@@ -97,19 +97,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
     const change = (action: 'retry' | 'cancel' | 'discard'): Subcommand => ({
       operands: all === undefined ? ['QUEUE', 'ID'] : ['QUEUE'],
       flags: action === 'retry' ? ['all', 'from', 'keys'] : ['all'],
-      async run(name, id) {
-        if (all !== undefined && from !== undefined)
-          throw usageError('--from cannot be used with --all: retry each item by its id');
-        const options = retryOptionsOf(from, keys);
-        if (all === undefined && action === 'retry') return retryItem(open(name), id, options);
-        if (all === undefined) await applyToItem(open(name), action, id);
-        const place = { core: store.core, queue: wireName(name) };
-        const json = all === undefined ? { changed: 1 } : await changeAll(place, action, all);
-        const { changed, runNoStep } = json;
-        const note = runNoStep ? `, but in ${runNoStep} no step runs again: ${retryAdvice}` : '';
-        const done = { retry: 'Retried', cancel: 'Cancelled', discard: 'Discarded' }[action];
-        return { json, text: `${done} ${changed} item${changed === 1 ? '' : 's'}${note}.` };
-      },
+      run: (name, id) => changeItems(store, action, { name, id, all, from, keys }),
     });
     const toggle = (action: 'pause' | 'resume'): Subcommand =>
       orTenant(store, tenant, (own) => toggleTenant(own, action), {
@@ -180,6 +168,28 @@ export function queueCommand(args: readonly string[]): Promise<number> {
       },
     );
   });
+}
+
+/** Changes the item `id`, or else all in the state `all`. */
+async function changeItems(
+  store: Store,
+  action: 'retry' | 'cancel' | 'discard',
+  given: Record<'name' | 'id', string> &
+    Record<'from' | 'keys', string | undefined> & { all: ItemState | undefined },
+): Promise<Output> {
+  const { name, id, all, from, keys } = given;
+  const queue = store.queue(name, bytes);
+  if (all !== undefined && from !== undefined)
+    throw usageError('--from cannot be used with --all: retry each item by its id');
+  const options = retryOptionsOf(from, keys);
+  if (all === undefined && action === 'retry') return retryItem(queue, id, options);
+  if (all === undefined) await applyToItem(queue, action, id);
+  const place = { core: store.core, queue: wireName(name) };
+  const json = all === undefined ? { changed: 1 } : await changeAll(place, action, all);
+  const { changed, runNoStep } = json;
+  const note = runNoStep ? `, but in ${runNoStep} no step runs again: ${retryAdvice}` : '';
+  const done = { retry: 'Retried', cancel: 'Cancelled', discard: 'Discarded' }[action];
+  return { json, text: `${done} ${changed} item${changed === 1 ? '' : 's'}${note}.` };
 }
 
 /** With `--tenant`, a subcommand applies to that tenant instead of the whole queue. */

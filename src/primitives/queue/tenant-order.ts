@@ -144,7 +144,7 @@ export class TenantOrder {
       tenant.resumedMs = nowMs;
     }
     const windowEndsMs = (tenant.starts.at(-1)?.lastMs ?? -forever) + (limits.rateLimit?.perMs ?? 0);
-    if (windowEndsMs <= nowMs) tenant.starts.length = 0;
+    if (windowEndsMs <= nowMs && tenant.starts.length > 0) tenant.starts = [];
     const waiting = countOf(tenant, 'waiting');
     const isIdle = waiting === 0 && tenant.pausedUntilMs === undefined;
     const hold = isIdle ? undefined : holdOf(tenant, limits, nowMs, Math.min(tenant.suspects, 1));
