@@ -223,6 +223,7 @@ test("managing failed queue items in the console does not call finalize(), which
     'change-item',
     'change-items',
     'change-queue',
+    'change-tenant',
     'send-event',
     'push-item',
     'purge-items',

@@ -87,7 +87,8 @@ function rejectOverflow(view: NativeView, pushes: readonly Push[]): void {
     const tenant = layout.order.tenants.get(name);
     const { sizeMax } = limitsOf(layout.state.settings, tenant);
     const size = tenant === undefined ? 0 : sizeOf(tenant);
-    if (sizeMax === undefined || size + pushes.length <= sizeMax || !addsItem(layout, push)) continue;
+    if (sizeMax === undefined || size + pushes.length <= sizeMax || !addsItem(layout, push))
+      continue;
     const ids = added.getOrInsertComputed(`${queue}/${name}`, () => new Set()).add(id);
     if (size + ids.size <= sizeMax) continue;
     const details = {

@@ -17,10 +17,10 @@ import { countStart } from './start-rate.ts';
 import {
   countOf,
   forever,
-  placeOf,
   holdOf,
   limitsOf,
   newTenant,
+  placeOf,
   sizeOf,
   type TenantState,
   tenantKey,
@@ -143,7 +143,8 @@ export class TenantOrder {
       tenant.pausedUntilMs = undefined;
       tenant.resumedMs = nowMs;
     }
-    const windowEndsMs = (tenant.starts.at(-1)?.lastMs ?? -forever) + (limits.rateLimit?.perMs ?? 0);
+    const windowEndsMs =
+      (tenant.starts.at(-1)?.lastMs ?? -forever) + (limits.rateLimit?.perMs ?? 0);
     if (windowEndsMs <= nowMs && tenant.starts.length > 0) tenant.starts = [];
     const waiting = countOf(tenant, 'waiting');
     const isIdle = waiting === 0 && tenant.pausedUntilMs === undefined;
@@ -160,11 +161,14 @@ export class TenantOrder {
     tenant.turns = turns;
 
     const size = sizeOf(tenant);
-    const isListed = size + countOf(tenant, 'failed') > 0 || (tenant.overrides ?? tenant.pausedUntilMs) !== undefined;
+    const isListed =
+      size + countOf(tenant, 'failed') > 0 ||
+      (tenant.overrides ?? tenant.pausedUntilMs) !== undefined;
     const backlog = isListed ? size : undefined;
     if (backlog !== tenant.backlog) {
       if (backlog !== undefined) this.backlogs.add(sortable(sizeMax - backlog) + name);
-      if (tenant.backlog !== undefined) this.backlogs.delete(sortable(sizeMax - tenant.backlog) + name);
+      if (tenant.backlog !== undefined)
+        this.backlogs.delete(sortable(sizeMax - tenant.backlog) + name);
       tenant.backlog = backlog;
     }
 
@@ -194,7 +198,8 @@ export class TenantOrder {
       turns.push(turnMark + lane + first.slice(0, sortableLength) + sortable(turn) + name);
     };
     add(mainLane, indexes.rotation.first());
-    for (const lane of lanesUpTo(queue, Infinity)) add(lane, firstUnder(indexes.lanes.rotation, lane));
+    for (const lane of lanesUpTo(queue, Infinity))
+      add(lane, firstUnder(indexes.lanes.rotation, lane));
     return turns;
   }
 

@@ -45,7 +45,7 @@ it('applies a lowered keepOutput to existing outputs, and an absent one changes 
   await t.other.queue('q', json(), { concurrency: 5 }).push(0);
   await t.pass(3 * dayMs);
   expect((await t.read()).log).toHaveLength(2);
-  await t.other.queue('q', json(), { keepOutput: { ageMs: dayMs } }).push(0);
+  void t.other.queue('q', json(), { keepOutput: { ageMs: dayMs } }).work(() => {});
   await t.pass(10);
   expect(t.stored()).toEqual([]);
 });
