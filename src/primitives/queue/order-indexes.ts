@@ -153,7 +153,7 @@ export class TenantIndexes implements OrderIndexes {
   readonly groups: Groups;
   readonly ready: Index;
   readonly rotation: Index;
-  /** All its items. Entries: state, and then as in that state's index of the queue. */
+  /** Its unfinished and failed items. Entries: state, and then as in that state's index of the queue. */
   readonly items: Index;
   readonly #tree: SortedSet;
 

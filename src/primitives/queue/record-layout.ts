@@ -402,7 +402,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       setTimer(this, item);
       this.order.refresh(queue, item);
     } else {
-      if (item.tenant !== undefined) this.order.tenants.refresh(queue, item.tenant);
+      if (item.tenant !== undefined && item.state === 'failed')
+        this.order.tenants.refresh(queue, item.tenant);
       if (item.tickets !== undefined) saveOutcome(this.view, this.name, item);
     }
     onItemRemoved(this, item);

@@ -249,6 +249,8 @@ export class StartOrder {
 
   /** Adds the group, and its tenant, to the round-robin if it may start an item, and otherwise removes it. */
   refresh(queue: QueueState, { group: name = '', tenant }: GroupRef): void {
+    // A tenant whose items have all ended may have no record.
+    if (tenant !== undefined && this.tenants.get(tenant) === undefined) return;
     this.#refreshGroup(queue, this.indexesOf(tenant), name);
     if (tenant !== undefined) this.tenants.refresh(queue, tenant);
     else if (queue.tenancy !== undefined && name !== '')

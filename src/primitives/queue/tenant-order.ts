@@ -5,7 +5,7 @@
  * Every change of an item refreshes its tenant, and so does a timer when a hold ends. After a change of the
  * queue's defaults an entry can be stale, so a claim also asks {@link TenantOrder.admits}.
  */
-import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
+import { type ByteString, leadingNumber, sortable, sortableLength } from '../byte-string.ts';
 import { firstUnder, SortedSet, Subset } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
@@ -44,6 +44,8 @@ const stateMarks: Readonly<Record<ItemState, string>> = {
   cancelled: 'x',
 };
 
+const hasEnded = (state: ItemState): boolean => state === 'completed' || state === 'cancelled';
+
 export class TenantOrder {
   /** The tenants that an operator cares about, largest backlog first. Entries: its complement, tenant. */
   readonly backlogs: SortedSet;
@@ -52,6 +54,11 @@ export class TenantOrder {
    * `suspectMark`, lane, and the tenant's first entry among its suspects.
    */
   readonly #turns: SortedSet;
+  /**
+   * The completed and cancelled items. Retention removes one long after its tenant's record has left the
+   * cache, so they are not in that record. Entries: tenant, `/`, state, and then `i` and an item's entry, or `#` and their count.
+   */
+  readonly #ended: SortedSet;
   readonly #view: NativeView;
   readonly #queue: ByteString;
   /** The tenant used last. One command looks it up many times. */
@@ -61,6 +68,7 @@ export class TenantOrder {
     this.#view = view;
     this.#queue = queue;
     this.backlogs = new SortedSet(view.records, `#tenant-backlogs/${queue}`);
+    this.#ended = new SortedSet(view.records, `#tenant-ended/${queue}`);
     this.#turns = new SortedSet(view.records, `#tenant-turns/${queue}`);
   }
 
@@ -85,19 +93,34 @@ export class TenantOrder {
 
   /** The tenant's items in a state. Entries are as in the queue's index of that state. */
   items(name: ByteString, state: ItemState): Subset {
+    if (hasEnded(state)) return new Subset(this.#ended, `${name}/${stateMarks[state]}i`);
     return new Subset(this.indexes(name).items, stateMarks[state]);
+  }
+
+  /** How many items the tenant has in a state. */
+  countIn(name: ByteString, state: ItemState): number {
+    if (!hasEnded(state)) return this.get(name)?.counts[placeOf[state]] ?? 0;
+    const count = firstUnder(this.#ended, `${name}/${stateMarks[state]}#`);
+    return count === undefined ? 0 : leadingNumber(count);
   }
 
   /** Records that one of its items enters (1) or leaves (-1) its state. */
   count(queue: QueueState, name: ByteString, item: RecordItem, change: 1 | -1): void {
-    const tenant = this.edit(queue, name);
-    tenant.counts[placeOf[item.state]]! += change;
-    const entry = stateMarks[item.state] + entryOf(item);
-    if (change === 1) this.indexes(name).items.add(entry);
-    else this.indexes(name).items.delete(entry);
-    if (!item.isSuspect) return;
-    tenant.suspects += change;
-    queue.tenancy!.suspects += change;
+    const { state } = item;
+    if (hasEnded(state)) {
+      const [before, prefix] = [this.countIn(name, state), `${name}/${stateMarks[state]}#`];
+      if (before + change > 0) this.#ended.add(prefix + sortable(before + change));
+      if (before > 0) this.#ended.delete(prefix + sortable(before));
+    } else {
+      const tenant = this.edit(queue, name);
+      tenant.counts[placeOf[state]]! += change;
+      if (item.isSuspect) {
+        tenant.suspects += change;
+        queue.tenancy!.suspects += change;
+      }
+    }
+    if (change === 1) this.items(name, state).add(entryOf(item));
+    else this.items(name, state).delete(entryOf(item));
   }
 
   /** Sends the tenant, or the items without one, to the back. Call it before the item moves. */
@@ -173,7 +196,7 @@ export class TenantOrder {
     }
 
     let wakeMs = Math.min(hold?.untilMs ?? forever, suspectsHold?.untilMs ?? forever);
-    if (!isListed && tenant.counts.every((count) => count === 0)) {
+    if (!isListed) {
       // Without its starts, a tenant that pushes one item at a time would never be limited.
       if (windowEndsMs <= nowMs) return this.#delete(queue, name, tenant);
       wakeMs = windowEndsMs;

@@ -9,7 +9,6 @@ import { openNativeQueue } from './open-queue.ts';
 import { rateShape } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import {
-  countOf,
   forever,
   type Hold,
   holdOf,
@@ -75,7 +74,7 @@ function describe({ order, state, view }: RecordLayout, name: ByteString): Descr
   const tenant = order.tenants.get(name) ?? newTenant(0);
   const { overrides, pausedUntilMs = 0 } = tenant;
   const counts = Object.fromEntries(
-    itemStates.map((each) => [each, countOf(tenant, each)]),
+    itemStates.map((each) => [each, order.tenants.countIn(name, each)]),
   ) as Record<ItemState, number>;
   const limits = limitsOf(state.settings, tenant);
   const hold = holdOf(tenant, limits, view.nowMs);

@@ -1,6 +1,6 @@
 /**
  * What a queue stores about a tenant, and whether its limits hold it. The record exists only while the tenant
- * has items, overrides, a pause or starts in its window. The stored layout must stay compatible.
+ * has unfinished or failed items, overrides, a pause or starts in its window. The stored layout must stay compatible.
  */
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
@@ -22,7 +22,8 @@ export type Hold = 'pause' | 'concurrency' | 'rateLimit';
 export interface TenantState extends IndexRoot {
   /** Its place in the round-robin among tenants. */
   turn: number;
-  /** In the order of `itemStates`. With many tenants, each job reads and writes this record, so it must be small. */
+  /** In the order of `itemStates`, and 0 for completed and cancelled items.
+   * With many tenants, each job reads and writes this record, so it must be small. */
   readonly counts: number[];
   /** Its items that wait to run again after a crash. Together they reserve one slot and one start. */
   suspects: number;

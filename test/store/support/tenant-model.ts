@@ -296,6 +296,15 @@ export class TenantTrial {
     const listed = this.#rig.run(tenants.listTenants, { queue, limit: 10 }).tenants;
     const sizes = listed.map(({ name }) => this.#of(name).length);
     expect(sizes).toEqual(sizes.toSorted((a, b) => b - a));
+    for (const state of ['completed', 'cancelled'] as const) {
+      const { items } = this.#rig.run(listItems, { queue, state, limit: 100 });
+      for (const tenant of names) {
+        const own = items.filter((item) => item.tenant === tenant).map(({ id }) => id);
+        const page = this.#rig.run(listItems, { queue, tenant, state, limit: 100 });
+        const { counts } = this.#rig.run(tenants.getTenant, { queue, tenant });
+        expect([page.items.map(({ id }) => id), counts[state]]).toEqual([own, own.length]);
+      }
+    }
     for (const tenant of names) {
       const own = this.#of(tenant);
       const waiting = own.filter(({ claim, dueMs }) => !claim && dueMs <= this.#rig.nowMs);
