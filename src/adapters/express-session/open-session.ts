@@ -8,7 +8,7 @@
 
 import { jsonText } from '../../store/values/formats.ts';
 import type { BusySessions } from './busy-sessions.ts';
-import { withChanges } from './changes.ts';
+import { assignedPaths, type Objects, objectsOf, withChanges } from './changes.ts';
 import { FieldUse, untracked } from './field-use.ts';
 import { changedFields, merge } from './merge.ts';
 import type { LocalRead, Overlaps } from './overlaps.ts';
@@ -57,6 +57,7 @@ export class OpenSession {
   #use: FieldUse | undefined;
   /** A record of the session as this request read or last saved it. Undefined while it is new. */
   #baseText: string | undefined;
+  #baseObjects: Objects | undefined;
   /** Undefined once the request is known to have missed only overlapping changes. */
   #localRead: LocalRead | undefined;
 
@@ -67,6 +68,7 @@ export class OpenSession {
     this.contents = loaded?.contents;
     this.seen = loaded?.seen;
     this.#baseText = loaded?.seen.text;
+    this.#baseObjects = loaded && objectsOf(Object(object));
     this.#localRead = loaded?.localRead;
   }
 
@@ -105,14 +107,16 @@ export class OpenSession {
     // The application may change its object while the save waits.
     const text = untracked(this.#object, () => jsonText({ value: this.#object }));
     const own: SessionContent = JSON.parse(text).value;
+    const objects = untracked(this.#object, () => objectsOf(this.#object));
     const assigned = [...(this.#use?.assigned ?? [])];
-    const draftFor = (stored: Found<SessionContent>) => this.#draft(own, ttlMs, stored);
+    const draftFor = (stored: Found<SessionContent>) => this.#draft(own, objects, ttlMs, stored);
     return this.#write(contents, async (known) => {
       const isNew = this.#baseText === undefined && generation === undefined;
       const seen = isNew
         ? await map.write(id, own, ttlMs)
         : await overlaps.settled(replaceSession(map, { id, known, generation, draftFor }));
       this.#baseText = text;
+      this.#baseObjects = objects;
       for (const name of assigned) this.#use?.assigned.delete(name);
       return seen;
     });
@@ -155,6 +159,7 @@ export class OpenSession {
 
   async #draft(
     own: SessionContent,
+    objects: Objects,
     ttlMs: number,
     stored: Found<SessionContent>,
   ): Promise<Draft<SessionContent>> {
@@ -167,7 +172,7 @@ export class OpenSession {
     if (merged === undefined) {
       busy.noteCollision(changedFields(base, stored.value));
       await this.#checkWasCurrent(stored);
-      merged = withChanges(versions);
+      merged = withChanges({ ...versions, assigned: assignedPaths(this.#baseObjects, objects) });
     }
     this.hasOthersCookie = hasOthersCookie(versions);
     return {

@@ -4,7 +4,7 @@ import { durationMsMax } from '../../base/check-number.ts';
 import type { CallOptions } from '../../store/runtime/options.ts';
 import type { Store } from '../../store/store.ts';
 import { jsonText } from '../../store/values/formats.ts';
-import { type Versions, withChanges } from './changes.ts';
+import { assignedPaths, type Objects, objectsOf, type Versions, withChanges } from './changes.ts';
 import { takeLoaded } from './load-links.ts';
 import { type Draft, replaceSession } from './replace.ts';
 import { type Found, type Seen, SessionMap } from './session-map.ts';
@@ -70,6 +70,12 @@ export function hasOthersCookie({ base, own, stored }: Versions): boolean {
 interface Base extends Seen {
   /** What its latest failed saves may have stored. */
   readonly doubtful?: readonly SessionContent[];
+  readonly objects: Objects;
+}
+
+/** A session at the start of its save. The application may change its object while that waits. */
+interface Own extends Draft<SessionContent> {
+  readonly objects: Objects;
 }
 
 const doubtfulMax = 8;
@@ -91,12 +97,14 @@ export class StoredSessions implements Sessions {
 
   async get(id: string): Promise<SessionContent | undefined> {
     const found = await this.map.read(id);
-    if (found !== undefined) this.#remember(found.value, found.seen);
+    if (found !== undefined)
+      this.#remember(found.value, found.seen, objectsOf(Object(found.value)));
     return found?.value;
   }
 
   adopt(loaded: SessionContent, session: SessionContent): void {
-    this.#remember(session, this.#bases.get(loaded));
+    const base = this.#bases.get(loaded);
+    if (base !== undefined) this.#remember(session, base, base.objects);
   }
 
   async set(id: string, session: SessionContent, generation?: string): Promise<void> {
@@ -104,8 +112,8 @@ export class StoredSessions implements Sessions {
     if (loaded !== undefined && !this.#bases.has(session)) this.adopt(loaded, session);
     const ttlMs = lifetimeMs(session, this.#ttlMs, this.#seen.get(session));
     this.#seen.delete(session);
-    // The application may change its object while the save waits.
-    const own = { session: JSON.parse(jsonText({ value: session })).value, ttlMs };
+    const { value } = JSON.parse(jsonText({ value: session }));
+    const own = { session: value, ttlMs, objects: objectsOf(Object(session)) };
     const start = () => this.#save(id, session, own, generation);
     const saving = this.#saving.get(session)?.then(start, start) ?? start();
     this.#saving.set(session, saving);
@@ -126,7 +134,7 @@ export class StoredSessions implements Sessions {
   async #save(
     id: string,
     session: SessionContent,
-    own: Draft<SessionContent>,
+    own: Own,
     generation: string | undefined,
   ): Promise<void> {
     const known = this.#bases.get(session);
@@ -135,7 +143,7 @@ export class StoredSessions implements Sessions {
       const written = await this.map.write(id, own.session, own.ttlMs, {
         replaces: base?.revision,
       });
-      if (written !== undefined) return this.#remember(session, written);
+      if (written !== undefined) return this.#remember(session, written, own.objects);
       if (base === undefined || own.ttlMs <= 0) return;
     }
     const written = await replaceSession(this.map, {
@@ -145,16 +153,22 @@ export class StoredSessions implements Sessions {
     });
     // The old revision stays, because the object lacks what other requests have saved.
     const next = base ?? written;
-    if (next !== undefined)
-      this.#bases.set(session, { ...next, text: jsonText({ value: own.session }), doubtful: [] });
+    if (next === undefined) return;
+    const text = jsonText({ value: own.session });
+    this.#bases.set(session, { ...next, text, doubtful: [], objects: own.objects });
   }
 
   #changed(
     stored: Found<SessionContent>,
-    { text, doubtful = [] }: Base,
-    { session: own, ttlMs }: Draft<SessionContent>,
+    { text, doubtful = [], objects: before }: Base,
+    { session: own, ttlMs, objects }: Own,
   ): Draft<SessionContent> {
-    const versions = { base: JSON.parse(text).value, own: { ...own }, stored: { ...stored.value } };
+    const versions = {
+      base: JSON.parse(text).value,
+      own: { ...own },
+      stored: { ...stored.value },
+      assigned: assignedPaths(before, objects),
+    };
     let session = withChanges(versions);
     // Taking back a change whose save has failed is a change too.
     for (const base of doubtful)
@@ -179,9 +193,9 @@ export class StoredSessions implements Sessions {
     return this.map.clear();
   }
 
-  #remember(session: SessionContent, seen: Seen | undefined): void {
-    if (typeof session !== 'object' || session === null || seen === undefined) return;
-    this.#bases.set(session, seen);
+  #remember(session: SessionContent, seen: Seen, objects: Objects): void {
+    if (typeof session !== 'object' || session === null) return;
+    this.#bases.set(session, { ...seen, objects });
     this.#seen.set(session, seen);
   }
 }

@@ -135,13 +135,19 @@ it.each<[string, unknown[], unknown, unknown]>([
     { b: 2 },
   ],
   ['creates the same object', [undefined, { a: 1 }], { b: 2 }, { a: 1, b: 2 }],
-  ['changes a deleted object', [{ id: 1 }, undefined], { id: 1, seen: 2 }, undefined],
   [
-    'changes an object that is null',
+    'sets a new message after the old one was shown',
+    [{ text: 'a' }, undefined],
+    { text: 'b' },
+    { text: 'b' },
+  ],
+  [
+    'replaces a nested object that is null',
     [{ a: { id: 1 } }, { a: null }],
     { a: { id: 2 } },
-    { a: null },
+    { a: { id: 2 } },
   ],
+  ['copies a deleted object', [{ id: 1 }, undefined], { id: 1 }, undefined],
   [
     'sets __proto__',
     [{}, { a: 1 }],
@@ -234,3 +240,16 @@ it.each([
     );
   }
 });
+
+it.each([undefined, null, { a: null }, {}])(
+  'a change inside an object is left out of %j',
+  async (field) => {
+    const t = await loggedIn();
+    await t.set('id', Object.assign(t.first, { field: { a: { id: 1 } } }));
+    const slow = Object(await t.load());
+    await t.set('id', Object.assign(await t.load(), { field }));
+    slow.field.a.id = 2;
+    await t.set('id', Object.assign(slow, { order: 7 }));
+    expect({ ...(await t.get('id')), cookie: undefined }).toEqual({ user: 'ada', field, order: 7 });
+  },
+);

@@ -95,8 +95,30 @@ describe.each([
   });
 
   it('a change to a user who has logged out is left out', async () => {
-    const rename: Handler = (data) => Object.assign(data, { user: { name: 'Ada' }, views: 2 });
+    const rename: Handler = (data) => {
+      Object(data.user).name = 'Ada';
+      data.views = 2;
+    };
     expect(await outcome([{ user: null }], rename)).toEqual({ user: null, views: 2 });
+  });
+
+  it.each([
+    ['a new object is saved', { name: 'cy' }, { name: 'cy' }],
+    ['an equal one is no change', { name: 'ada' }, null],
+  ])('in place of an object that is gone, %s', async (_, user, expected) => {
+    const assign: Handler = (data) => Object.assign(data, { user, views: 2 });
+    expect(await outcome([{ user: null }], assign)).toEqual({ user: expected, views: 2 });
+  });
+
+  it('an object that the request has saved does not come back with its next change', async () => {
+    const rename: Handler = async (data, request) => {
+      data.user = { name: 'cy' };
+      await promisify(request.session.save).call(request.session);
+      const { sessionStore: store, sessionID: id } = request;
+      await promisify(store.set).call(store, id, Object({ cookie: data.cookie, user: null }));
+      Object(data.user).name = 'Cy';
+    };
+    expect(await outcome([], rename)).toEqual({ user: null });
   });
 
   it('a slow logout still logs out', async () => {
