@@ -116,7 +116,7 @@ export function planRewind(items: Items, item: RecordItem, from: string | undefi
   const following = stepsFrom(steps, cuts);
   const cutSteps = failed === undefined ? following : withRivals(steps, cuts, following);
   const [named, later] = [new Set(cuts.map(({ at }) => steps[at])), new Set(cutSteps)];
-  const isNeeded = neededFailureTest(journal, failedStep, cutSteps);
+  const isNeeded = neededFailureTest(items, journal, failedStep, cutSteps);
   const isReopened = reopenedTest(journal, steps, later);
   const kept: Step[] = [];
   const removed: Step[] = [];
@@ -137,6 +137,7 @@ export function planRewind(items: Items, item: RecordItem, from: string | undefi
 
 /** Tells whether the handler needs a failed step to run again. */
 function neededFailureTest(
+  items: Items,
   journal: Journal,
   failedStep: string | undefined,
   cutSteps: readonly Step[],
@@ -147,6 +148,8 @@ function neededFailureTest(
   const isUncaught = (step: Step): boolean => {
     if (step.order === undefined) return step.lostIn === undefined;
     if (step.branch !== undefined) return reruns.has(step.order);
+    // A plain queue's handler can rethrow a failure that was recorded as caught.
+    if (reruns.has(step.order) && items.view.has('caught-steps')) return true;
     // A step that began before the handler last caught a failure was left behind, like the other
     // members of a rejected `Promise.all`. Nothing awaits it now.
     const isLeft = (step.caught ?? 0) < caught && step.name !== failedStep;

@@ -141,21 +141,31 @@ export function isRecordedFailure(runner: StepRunner | undefined, error: unknown
   return runner?.link.host.context.workflow !== undefined && runner.throwerOf(error) !== undefined;
 }
 
-/** Lets the item's next attempt repeat the races that its own code has made throw. A replay would only rethrow. */
+/**
+ * Lets the item's next attempt repeat the races that its own code has made throw, and a plain queue's failed
+ * steps. A replay would only rethrow.
+ */
 export async function prepareNextAttempt(runner: StepRunner, error: unknown): Promise<undefined> {
-  const { link, records, root, commands } = runner;
-  const uncaught = new Set(root.uncaught(error));
-  if (uncaught.size === 0) return;
-  const orders = [...records.all()].flatMap(({ kind, failure, order = 0 }) =>
+  const uncaught = new Set(runner.root.uncaught(error));
+  const races = [...runner.records.all()].flatMap(({ kind, failure, order = 0 }) =>
     kind === 'race' && failure !== undefined && uncaught.has(order) ? order : [],
   );
+  return reopen(runner, [
+    ...races,
+    ...runner.caughtSteps.reruns(runner.throwerOf(error), runner.history),
+  ]);
+}
+
+async function reopen({ link, commands }: StepRunner, orders: number[]): Promise<undefined> {
   if (orders.length === 0) return;
   const { context, claim, id } = link.host;
   const { core, queue, name } = context;
   const args = { queue, claim, orders, deadlines: [], rewinds: true };
   await commands
-    .request('reopen a race', () => core.executor.run(markReruns, args))
-    .catch((err: unknown) => core.logger.warn({ queue: name, id, err }, 'could not reopen a race'));
+    .request('reopen a failed call', () => core.executor.run(markReruns, args))
+    .catch((err: unknown) =>
+      core.logger.warn({ queue: name, id, err }, 'could not reopen a failed call'),
+    );
 }
 
 /**
@@ -169,8 +179,9 @@ export async function prepareFailure(
   const { link, rules, open, calls, commands, root } = runner;
   const { context, claim, id } = link.host;
   const { core, queue, name, workflow } = context;
-  if (workflow === undefined) return undefined;
   const thrower = runner.throwerOf(error);
+  if (workflow === undefined)
+    return reopen(runner, runner.caughtSteps.reruns(thrower, runner.history));
   const all = rules.deadlines(thrower);
   const plain = all.filter(({ step }) => step.branch === undefined);
   const deadlines = all.filter(({ step }) => step.branch !== undefined);

@@ -272,6 +272,8 @@ export class StepCalls {
         const fields = { err, queue: name, id, step: call.ref.name };
         if (attempt.signal.interruption) logVoid(core.logger, fields, 'a step', attempt.signal);
         else core.logger.info(fields, 'a step was interrupted');
+        if (attempt.signal.interruption && attempt.postponeMs !== undefined)
+          return this.#postpone(call, attempt.postponeMs, true);
         this.#noteInterrupted(call);
         const late = { durationMs: elapsedMs(), failure: recordFailure(err) };
         return void this.#noteLate(call, late, true);

@@ -225,6 +225,7 @@ export class StepRunner {
       };
     });
     this.history.reach(call);
+    this.caughtSteps.wentOn(ref);
     this.open.add(call);
     if (branch.isRacing) branch.calls.push(Object.assign(call, { promise }));
     // A replayed failure can reject before the handler awaits it. Avoid an unhandled rejection.
@@ -407,6 +408,7 @@ export class StepRunner {
     if (hasResult(step)) return this.settle(call, { value: recordedResult(step, failsRun(this)) });
     const error = reviveFailure(failure!);
     this.#thrown.set(error, call);
+    this.caughtSteps.replayed(call);
     if (!isFatal(error, step) || !this.#haltFor(call, error)) return this.settle(call, { error });
     this.fatalOrders.push(order);
     this.#end(call);

@@ -1,7 +1,7 @@
 /** The rule for stopping, on virtual time. `stopping.ci.test.ts` runs rows of the table on real members. */
 import { describe, expect, it } from 'vitest';
 import { drainMsDefault } from '../../../src/store/runtime/core.ts';
-import { memoryStore, PermanentError } from '../../../src/store.ts';
+import { type ItemRun, memoryStore, PermanentError } from '../../../src/store.ts';
 import { forever, rejects, rig as undrained, whenAborted } from '../support/rig.ts';
 import { type Cell, cells, handlerOf, kinds } from '../support/stopping-table.ts';
 
@@ -235,6 +235,23 @@ it.each(['returns', 'throws'])('postpone() keeps its delay if the handler then %
     if (how === 'throws') throw run.signal.reason;
   });
   expect(item).toMatchObject({ state: 'delayed', attempts: 0 });
+});
+
+it.each(['returns', 'throws'])("a step's postpone() keeps its delay if it then %s", async (how) => {
+  const t = rig();
+  const handler = (_: unknown, run: ItemRun) =>
+    run.step('call', async ({ signal, postpone }) => {
+      if (t.seen.push('call') > 1) return;
+      await loop(t, signal);
+      postpone(60_000);
+      if (how === 'throws') throw signal.reason;
+    });
+  await shutDownDuring(t, handler);
+  void t.other.queue(t.queue.name).work(handler);
+  await t.pass(30_000);
+  expect(t.seen).toEqual(['call']);
+  await t.pass(31_000);
+  expect(t.seen).toEqual(['call', 'call']);
 });
 
 it('a failure before the signal uses its attempt, although its steps end after it', async () => {

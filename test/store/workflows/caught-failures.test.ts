@@ -153,6 +153,74 @@ describe("a plain queue's caught step", () => {
     expect(t.seen).toEqual(['card', 'ship', 'ship']);
   });
 
+  describe.each([undefined, 'release-0.10'] as const)('after a sleep, below %s', (level) => {
+    const rethrow = (error: unknown) => Promise.reject(error);
+
+    function started(end: (error: unknown) => unknown, attempts = 2) {
+      const t = rig('native', { attempts });
+      if (level) t.cluster.memory.features = featuresBefore(level);
+      void t.queue.work((_, run) =>
+        run
+          .step('call', () => (t.seen.push('call') === 1 ? fail() : undefined))
+          .catch((error) => run.sleep('back off', 1_000).then(() => end(error))),
+      );
+      return t;
+    }
+
+    it.each([
+      ['rethrows', rethrow],
+      ['throws another error', () => rethrow(new Error('gave up'))],
+    ])('runs again in the next attempt if the handler %s', async (_, end) => {
+      const t = started(end);
+      await t.within(10_000, t.queue.result(await t.queue.push(1)));
+      expect(t.seen).toEqual(['call', 'call']);
+    });
+
+    it('stays failed if the replay throws before it reaches the fallback', async () => {
+      const t = rig('native', { attempts: 2 });
+      if (level) t.cluster.memory.features = featuresBefore(level);
+      let lookups = 0;
+      void t.queue.work(async (_, run) => {
+        await run
+          .step('card', () => (t.seen.push('card') === 1 ? fail() : undefined))
+          .catch(() =>
+            ++lookups === 2 ? fail() : run.step('invoice', () => t.seen.push('invoice')),
+          );
+        await run.sleep('pack', 1_000);
+      });
+      await t.within(10_000, t.queue.result(await t.queue.push(1)));
+      expect(t.seen).toEqual(['card', 'invoice']);
+    });
+
+    it('runs again in a retry()', async () => {
+      const t = started(rethrow, 1);
+      const id = await t.queue.push(1);
+      await t.pass(2_000);
+      expect(await t.queue.get(id)).toMatchObject({ state: 'failed', failedStep: 'call' });
+      await t.queue.retry(id);
+      await t.within(100, t.queue.result(id));
+    });
+
+    it.each(['rethrows', 'throws'])('stays failed beside one that the handler %s', async (how) => {
+      const t = rig('native', { attempts: 2 });
+      if (level) t.cluster.memory.features = featuresBefore(level);
+      void t.queue.work(async (_, run) => {
+        await run
+          .step('card', () => (t.seen.push('card') === 1 ? fail() : undefined))
+          .catch(() => run.step('invoice', () => t.seen.push('invoice')));
+        await run
+          .step('ship', () => (t.seen.push('ship') === 3 ? fail() : undefined))
+          .catch(async (error) => {
+            await run.sleep('back off', 1_000);
+            throw how === 'rethrows' ? error : new Error('gave up');
+          });
+      });
+      await t.queue.push(1);
+      await t.pass(10_000);
+      expect(t.seen).toEqual(['card', 'invoice', 'ship', ...(level ? [] : ['ship'])]);
+    });
+  });
+
   it('runs again in the next attempt if the handler rethrows without suspending', async () => {
     const t = rig();
     void t.queue.work((_, run) =>
