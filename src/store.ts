@@ -153,6 +153,7 @@ export type {
   OutputSoFar,
   OutputState,
 } from './store/output/types.ts';
+export type { BatchItem, BatchRun, BatchWorkOptions } from './store/queues/batch-options.ts';
 export type { LiveConcurrency } from './store/queues/concurrency.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
 export type { ListedItem, ListOptions } from './store/queues/listing.ts';

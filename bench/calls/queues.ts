@@ -173,7 +173,9 @@ export const jobs = suite({
     const queue = store.queue<keyof typeof jobHandlers>('jobs', undefined, { attempts: 1 });
     void queue.work((kind, run) => jobHandlers[kind](run), { concurrency, signal });
     const run = async (kind: keyof typeof jobHandlers) => queue.result(await queue.push(kind));
-    return { queue, run, eventStream };
+    const batched = store.queue('batched');
+    void batched.workBatch(nothing, { size: page, concurrency: 2, signal });
+    return { queue, run, batched, eventStream };
   },
   async redis(context) {
     const { library, connection, signal } = context;
@@ -202,6 +204,12 @@ export const jobs = suite({
   ],
   rows: {
     'Queue.push + work + result': [(q) => q.run('plain'), (r) => r.run('plain')],
+    'Queue.pushMany + workBatch, a page': [
+      async ({ batched }) =>
+        batched.result((await batched.pushMany(many(() => ({ value })))).at(-1)!),
+      undefined,
+      page,
+    ],
     'ItemRun.progress': [(q) => q.run('progress'), (r) => r.run('progress')],
     'Output.write, a page': [(q) => q.run('output'), undefined, page],
     'Queue.output, a page': [

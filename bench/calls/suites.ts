@@ -36,6 +36,7 @@ export const untimed: Readonly<Record<string, RegExp>> = {
   'It is the same code as a call with a row.':
     /^(Writes\.\w+|ItemRun\.(step|sleep|waitFor)|StorageDriver\.watch)$/,
   'It ends an attempt as a sleep does, which has a row.': /^(ItemRun|StepRun)\.postpone$/,
+  'It only notes an outcome.': /^(\w*Run\.finish|BatchItem\.fail)$/,
   'An operator calls it, rarely.':
     /^(connectOperator|runHolding|Operat(or|ion)\.\w+|Store\.(finalize|backup))$/,
   'It is for tests.': /^(memoryStore|MemoryStore\.\w+)$/,

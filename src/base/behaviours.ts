@@ -101,6 +101,7 @@ const behaviours = {
   ],
   'release-0.10': [
     'backup-marks',
+    'batches',
     'bounded-delays',
     'caught-steps',
     'deterministic-globals',

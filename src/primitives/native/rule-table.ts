@@ -31,7 +31,12 @@ import { reportLostClaim } from '../queue/lost-claims.ts';
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
 import { deferRun, whenLaneReady } from '../queue/newer-code.ts';
 import { pushItem } from '../queue/push-item.ts';
-import { whenReady, whenRegularReady, whenStartable } from '../queue/ready-polls.ts';
+import {
+  whenBatchReady,
+  whenReady,
+  whenRegularReady,
+  whenStartable,
+} from '../queue/ready-polls.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import { rescheduleItem } from '../queue/reschedule.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
@@ -101,6 +106,7 @@ const rules: readonly (readonly AnyRule[])[] = [
     stopAwaiting,
     whenRegularReady,
     whenStartable,
+    whenBatchReady,
   ],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [getTenant, listTenants, setTenant, pauseTenant, resumeTenant, purgeTenant],

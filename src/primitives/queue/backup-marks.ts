@@ -15,7 +15,7 @@ import type { BackupMark } from './lifecycle.ts';
 import { idOfEntry, type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 
 /** The part of `RecordLayout` that this needs. */
-interface Items {
+export interface Items {
   readonly view: NativeView;
   readonly name: ByteString;
   readonly state: Readonly<QueueState>;
@@ -42,7 +42,7 @@ export function needsUpload({ backedUp }: Readonly<QueueState>, item: RecordItem
 /** Returns whether it did. Suspects and the items of a lane would lose their place, so they wait after the claim. */
 export function holdBack(items: Items, item: RecordItem): boolean {
   if (item.isSuspect || item.isSetAside || !needsUpload(items.state, item)) return false;
-  items.reindex(item, { awaitsBackup: true });
+  items.reindex(item, { heldFor: 'backup' });
   return true;
 }
 

@@ -119,6 +119,9 @@ export const isolations = {
 const backupMarkShape = is.object({ timeMs: is.count, sequence: is.count });
 export type BackupMark = is.Infer<typeof backupMarkShape>;
 
+export const batchShape = is.object({ size: is.between(1, 1_000), waitMs: is.duration });
+export type BatchRequest = is.Infer<typeof batchShape>;
+
 export const claimShape = is.object({
   queue: is.name,
   lease: is.lease,
@@ -146,6 +149,8 @@ export const claimShape = is.object({
   fromMs: is.optional(is.count),
   /** What the worker knows to be in the bucket. Without it, no item waits. See `backup-marks.ts`. */
   backedUp: is.optional(backupMarkShape),
+  /** The items are for one call of a handler. See `batches.ts`. */
+  batch: is.optional(batchShape),
 });
 export type ClaimRequest = is.Infer<typeof claimShape>;
 

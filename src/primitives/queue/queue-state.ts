@@ -96,9 +96,11 @@ export interface QueueState {
   /** How many ids `kept-ids.ts` keeps, and how many it ever freed early, for lack of space. */
   keptIds?: number | undefined;
   freedIds?: number;
-  /** The pushes that are known to be in the bucket, and how many items have `awaitsBackup`. */
+  /** The pushes that are known to be in the bucket, and how many items are held back for it. */
   backedUp?: BackupMark;
   awaitingBackup?: number | undefined;
+  /** How many items batches have held back because they have steps. */
+  withSteps?: number | undefined;
   /** The names of the settings that a worker has stored. Only a worker replaces those. */
   workerSettings?: string[];
   /** Set once it has had a tenant. */
@@ -160,6 +162,8 @@ export interface Suspicion {
 }
 
 export interface Claim {
+  /** The size of its batch. */
+  batchSize?: number;
   readonly lease: string;
   /** The record that fences a claim made before the store switched to native commands. */
   readonly key?: ByteString;
@@ -262,8 +266,10 @@ export interface RecordItem extends Item {
   cuts?: number;
   /** It waits in the lane of its version, because a worker was too old for it. */
   isSetAside?: boolean | undefined;
-  /** It is `waiting`, but held back until its push is in the bucket. See `backup-marks.ts`. */
-  awaitsBackup?: boolean | undefined;
+  /** Why a claim has held this waiting item back. See `backup-marks.ts` and `batches.ts`. */
+  heldFor?: 'backup' | 'steps' | undefined;
+  /** The size of the batch in which it last ran. */
+  batchSize?: number | undefined;
   /** Set only if the id looks like a derived one. */
   hasChosenId?: true;
   /** Since when workers have put it back, because their code lacks a patch that it took. */

@@ -1,6 +1,7 @@
 /** The long polls with which an idle worker waits for an item. */
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
+import { isFull } from './batches.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordLayout } from './record-layout.ts';
 
@@ -20,7 +21,8 @@ export const whenReady = rule({
   run(view, queue): true | null {
     const layout = openNativeQueue(view, 'read', queue, 'long polls');
     // The worker that has held an item back may have stopped.
-    return hasStartable(layout) || layout.state.awaitingBackup !== undefined ? true : null;
+    const { awaitingBackup, withSteps } = layout.state;
+    return hasStartable(layout) || (awaitingBackup ?? withSteps) !== undefined ? true : null;
   },
 });
 
@@ -44,6 +46,32 @@ export const whenStartable = rule({
   ...whenRegularReady,
   name: 'queue-startable',
   since: 'backup-marks',
-  run: (view, queue): true | null =>
-    hasStartable(openNativeQueue(view, 'read', queue, 'long polls')) ? true : null,
+  run(view, queue): true | null {
+    const layout = openNativeQueue(view, 'read', queue, 'long polls');
+    return hasStartable(layout) || layout.state.withSteps !== undefined ? true : null;
+  },
+});
+
+/** The long poll of a worker that takes batches. It wakes them all, because a woken one may still wait. */
+export const whenBatchReady = rule({
+  name: 'queue-batch-ready',
+  since: 'batches',
+  query: true,
+  args: is.object({
+    queue: is.name,
+    /** 1 to hear of the first item. */
+    size: is.between(1, 1_000),
+    version: is.optional(is.count),
+    /** The items that wait for the bucket are no reason to claim. */
+    awaitsUpload: is.flag,
+  }),
+  channel: ({ queue }) => `ready/${queue}`,
+  run(view, { queue, size, version, awaitsUpload }): true | null {
+    const layout = openNativeQueue(view, 'read', queue, 'long polls');
+    if (!awaitsUpload && layout.state.awaitingBackup !== undefined) return true;
+    const suspect = layout.firstSuspect(true, version);
+    if (suspect !== undefined && layout.mayStart(suspect)) return true;
+    const first = layout.nextRegular(version);
+    return first !== undefined && isFull(layout, first, size) ? true : null;
+  },
 });

@@ -16,6 +16,7 @@ import { deleteStarter } from '../workflow/inbox.ts';
 import { deleteJournal } from '../workflow/journal.ts';
 import { deleteStepKeys } from '../workflow/step-keys.ts';
 import { countHeld } from './backup-marks.ts';
+import { countWithSteps } from './batch-holds.ts';
 import {
   addClaim,
   isCurrent,
@@ -70,6 +71,8 @@ import { hasSameDefaults } from './tenant-state.ts';
 import { saveOutcome } from './tickets.ts';
 import { lanesChannel } from './version-lanes.ts';
 import { noteWorker } from './worker-policy.ts';
+
+const heldCounts = { backup: countHeld, steps: countWithSteps };
 
 /** The names of all queues. */
 export const queueNames = (view: NativeView): SortedSet => new SortedSet(view.records, '#queues');
@@ -346,6 +349,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** Without a delay, an unfinished item keeps its place, ahead of those that were pushed after it. */
   requeueInTurn(item: RecordItem, delayMs: number): void {
+    if (item.batchSize !== item.claim?.batchSize) item.batchSize = item.claim?.batchSize;
     if (delayMs > 0) this.move(item, 'delayed', delayMs);
     else this.move(item, 'waiting');
     outputOnRestart(this, item);
@@ -485,11 +489,11 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #enter(queue: QueueState, item: RecordItem, timeoutMs: number | undefined): void {
     const { state } = item;
     queue.counts[state]++;
-    if (item.crashes && state === 'waiting' && this.view.has('crash-isolation'))
+    if (item.crashes && state === 'waiting' && !item.heldFor && this.view.has('crash-isolation'))
       item.isSuspect = true;
     if (!isFresh(item)) this.#index(state, item.isSpared).add(entryOf(item));
     if (item.isSpared) countSpared(queue, item, 1);
-    if (item.awaitsBackup) countHeld(this, queue, item, 1);
+    if (item.heldFor) heldCounts[item.heldFor](this, queue, item, 1);
     this.order.count(queue, item, 1);
     this.order.refresh(queue, item);
     if (timeoutMs !== undefined || item.timerMs !== undefined) setTimer(this, item, timeoutMs);
@@ -503,9 +507,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.order.count(queue, item, -1);
     if (item.isSuspect) item.isSuspect = undefined;
     if (item.isSetAside) item.isSetAside = undefined;
-    if (item.awaitsBackup) {
-      countHeld(this, queue, item, -1);
-      item.awaitsBackup = undefined;
+    if (item.heldFor) {
+      heldCounts[item.heldFor](this, queue, item, -1);
+      item.heldFor = undefined;
     }
     if (item.isSpared) {
       countSpared(queue, item, -1);

@@ -48,7 +48,7 @@ export function isFresh(item: RecordItem): boolean {
     !priority &&
     !item.isSuspect &&
     !item.isSetAside &&
-    !item.awaitsBackup
+    !item.heldFor
   );
 }
 
@@ -207,8 +207,8 @@ export class StartOrder {
       const place = sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
       indexes.lanes.count(name, this.#edit(queue, indexes, name), item.version!, place, change);
     } else if (state === 'waiting') {
-      if (item.awaitsBackup && item.group === undefined) return;
-      const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}${item.awaitsBackup ? heldMark : ''}`;
+      if (item.heldFor && item.group === undefined) return;
+      const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}${item.heldFor ? heldMark : ''}`;
       const isScattered = name !== '' && this.#view.has('small-group-pages');
       if (change === 1) indexes.ready.add(entry, isScattered ? groupedLeafKeysMax : undefined);
       else indexes.ready.delete(entry);
@@ -265,7 +265,7 @@ export class StartOrder {
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
     const isBehind = tenant !== undefined && this.adoption.refresh(queue, indexes, name, group);
     const isHeld =
-      queue.awaitingBackup !== undefined &&
+      (queue.awaitingBackup ?? queue.withSteps) !== undefined &&
       firstUnder(indexes.ready, `${name}/`)?.endsWith(heldMark);
     const hasRoom = !isBehind && !isHeld && (limit === undefined || slotsOf(group, limit) < limit);
     if (group.lanes !== undefined) {

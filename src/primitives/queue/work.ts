@@ -9,6 +9,8 @@ import { type NativeView, rule, type View } from '../view.ts';
 import { deadlineShape, markDeadlines } from '../workflow/deadlines.ts';
 import { editJournal, failureSizeMax, type Journal } from '../workflow/journal.ts';
 import { holdBack, movesMax, needsUpload, releaseHeld, wantedMark } from './backup-marks.ts';
+import { releaseWithSteps } from './batch-holds.ts';
+import { batchDelayMs, batchSizeMax } from './batches.ts';
 import {
   forgetWorker,
   isLost,
@@ -57,7 +59,7 @@ import { noteLostClaim } from './lost-claims.ts';
 import { isTooNew, noteVersion, setAside } from './newer-code.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { yieldToSuccessor } from './push.ts';
-import { type RecordItem, timeoutOf, workerOf } from './queue-state.ts';
+import { type Claim, type RecordItem, timeoutOf, workerOf } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import { type ScanPosition, scanRunning, startScan } from './running-scan.ts';
 import { chooseItem, type Outlook } from './suspect-claims.ts';
@@ -92,17 +94,21 @@ export interface Claimed extends Outlook {
   held?: number;
   /** Set while any are held back: the `backedUp` that releases them, after an upload. */
   wanted?: BackupMark;
+  /** Without grants: how much longer the batch waits to fill. */
+  batchDelayMs?: number;
 }
 
 /** A claim takes one item of any size, or several up to this size. */
 const claimBytesMax = 512 * 1024;
+const batchBytesMax = 4 * 2 ** 20;
 const setAsideMax = 128;
 
 export const claimItems = rule({
   name: 'claim',
   since: 'always',
   args: claimShape,
-  needs({ policy, takesTurns, longRunning, graceMs, backedUp }) {
+  needs({ policy, takesTurns, longRunning, graceMs, backedUp, batch }) {
+    if (batch !== undefined) return 'batches';
     if (backedUp !== undefined) return 'backup-marks';
     const ofPolicy = featureOfPolicy(policy);
     if (ofPolicy !== undefined) return ofPolicy;
@@ -111,7 +117,10 @@ export const claimItems = rule({
   },
   isEssential: () => true,
   run(view, request): Claimed {
-    const layout = openQueue(view, request.queue);
+    const { batch } = request;
+    const layout = batch
+      ? openNativeQueue(view, 'write', request.queue, 'workBatch()')
+      : openQueue(view, request.queue);
     view.requireLease(request.lease);
     if (view.native) noteWorker(view, request.lease, request.queue);
     if (layout instanceof RecordLayout && request.policy.version)
@@ -121,16 +130,25 @@ export const claimItems = rule({
     const isReleased = !(layout instanceof RecordLayout) || releaseHeld(layout, backedUp);
     // The rest may come first. Without a mark, another worker could hold them back again and again.
     if (!isReleased && backedUp !== undefined) return claimed;
+    if (!batch && layout instanceof RecordLayout) releaseWithSteps(layout, request.max);
+    const inBatch: Claim[] = [];
     for (let taken = 0, bytes = 0, room = request.max; taken < request.max; taken++) {
       const { item, terms } = nextFor(layout, request, claimed);
       if (item === undefined) break;
       bytes += layout.sizeOf(item);
-      if (taken > 0 && bytes > claimBytesMax) break;
+      if (taken > 0 && bytes > (batch ? batchBytesMax : claimBytesMax)) break;
       if (!hasAttemptsLeft(item, request.policy)) {
         if (item.error === undefined) noteCrash(item);
         layout.fail(item);
         claimed.failed.push({ id: item.id, error: storedError(item.error) });
         continue;
+      }
+      if (batch && layout instanceof RecordLayout) {
+        const first = inBatch.length === 0 ? (item as RecordItem) : undefined;
+        const delayMs = first ? batchDelayMs(layout, first, batch, request.policy) : 0;
+        if (delayMs > 0) claimed.batchDelayMs = delayMs;
+        room = Math.min(room, batchSizeMax(item as RecordItem, request.policy));
+        if (delayMs > 0 || inBatch.length >= room) break;
       }
       const isShared = terms !== undefined || (!view.native && mayCrashAgain(item, request.policy));
       const isolation = isShared ? isolations.none : isolationOf(item);
@@ -149,12 +167,14 @@ export const claimItems = rule({
         };
       if (layout instanceof RecordLayout) {
         const claim = (item as RecordItem).claim!;
+        if (batch) inBatch.push(claim);
         if (request.graceMs !== undefined) claim.graceMs = request.graceMs;
         if (terms !== undefined)
           beginTrial(layout.view, layout.editWorker(claim.lease), claim, terms);
       }
       if (isolation > isolations.none && count + 1 >= room) break;
     }
+    for (const claim of inBatch) claim.batchSize = inBatch.length;
     if (layout instanceof KeyLayout) {
       claimed.firstDueMs = layout.firstDueMs;
       claimed.nextDueMs = layout.nextDueMs;
@@ -205,7 +225,7 @@ function nextFor(
   request: ClaimRequest,
   claimed: Claimed,
 ): { item: Item | undefined; terms?: Terms } {
-  for (;;) {
+  for (let moves = 0; ;) {
     const choice =
       request.takesTurns && layout instanceof RecordLayout
         ? chooseItem(layout, request, claimed, claimed.grants.length === 0)
@@ -216,6 +236,11 @@ function nextFor(
     if (item.tenant !== undefined && layout.order.isStale(layout.state, item)) {
       layout.reorder((queue, order) => order.refresh(queue, item));
       if (layout.view.isOverBudget) return { item: undefined };
+      continue;
+    }
+    if (request.batch && item.hasSteps) {
+      layout.reindex(item, { heldFor: 'steps' });
+      if (++moves >= movesMax || layout.view.isOverBudget) return { item: undefined };
       continue;
     }
     if (request.backedUp !== undefined && holdBack(layout, item)) {

@@ -77,5 +77,5 @@ export function hookWorker<Value>(
     const { attempt, writes, finish } = run;
     await hook.run(item, withSignal({ attempt, writes, finish }, signalOf(run)));
   };
-  return new Worker(notices, handle, options);
+  return new Worker(notices, { handler: handle }, options);
 }

@@ -1,6 +1,6 @@
 /** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
 
-import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
@@ -15,7 +15,6 @@ import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
 import { keepingClaim } from '../items/claim-extension.ts';
 import { completeJob } from '../items/completion.ts';
-import type { ItemRun } from '../items/item-run.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { ClaimOutput } from '../output/output-writer.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
@@ -26,7 +25,6 @@ import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
 import type { Work } from '../runtime/work.ts';
 import { decoded, jsonText } from '../values/formats.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
-import type { KeptRuns } from '../workflows/kept-runs.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { MissingPatch } from '../workflows/patch-check.ts';
 import { complete, continueAsNew, suspend } from '../workflows/run-reports.ts';
@@ -34,34 +32,12 @@ import type { Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
 import type { EncodedWrites } from '../writes/write-buffer.ts';
+import type { AttemptOwner, ItemHandler } from './attempt-owner.ts';
 import { AttemptTimeout, type TimedAttempt } from './attempt-timeout.ts';
 import { awaitBackup, mustAwaitBackup } from './derived-start.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
 import { Handling, resultNotKept, resultOf } from './handling.ts';
-import type { OldCode } from './old-code.ts';
 import { isStuck } from './stuck-handlers.ts';
-import type { Listeners } from './work-options.ts';
-
-export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
-
-/** The worker, as its attempts see it. */
-export interface AttemptOwner {
-  readonly context: QueueContext;
-  readonly handler: ItemHandler<unknown>;
-  /** Fires when the worker stops starting handlers. */
-  readonly quit: CancelSignal;
-  /** Whether the worker has used half of its `drainMs`. */
-  isDrainEnding(): boolean;
-  readonly abandonAfterMs: number;
-  readonly listeners: Listeners;
-  readonly oldCode: OldCode;
-  readonly slowSteps: { start(): void };
-  readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
-  /** The handler has settled, is suspended or was abandoned. */
-  handlerEnded(attempt: ItemAttempt): void;
-  /** The outcome has committed, or the store has closed. */
-  reported(attempt: ItemAttempt): void;
-}
 
 interface Returned {
   readonly result: unknown;
@@ -87,7 +63,9 @@ export class ItemAttempt implements TimedAttempt {
   /** From then on, the last attempt of an item that has crashed no longer waits for this one. */
   longFromMs = 0;
   progressMs = 0;
-  readonly #owner: AttemptOwner;
+  /** Set if the handler is that of a batch, which then decides when it is stuck. */
+  batch: { aborted(attempt: ItemAttempt): void; reported(): void } | undefined;
+  readonly #owner: AttemptOwner<ItemAttempt>;
   readonly details: GrantDetails;
   readonly #span: OpenSpan | undefined;
   #handling: Handling<ItemAttempt>;
@@ -102,7 +80,12 @@ export class ItemAttempt implements TimedAttempt {
   #unwanted: CancelController | undefined;
   #report: Promise<void> | undefined;
 
-  constructor(owner: AttemptOwner, session: Session, claim: ClaimRef, details: GrantDetails) {
+  constructor(
+    owner: AttemptOwner<ItemAttempt>,
+    session: Session,
+    claim: ClaimRef,
+    details: GrantDetails,
+  ) {
     this.#owner = owner;
     this.context = owner.context;
     this.session = session;
@@ -151,10 +134,10 @@ export class ItemAttempt implements TimedAttempt {
   }
 
   /** Never rejects. It stays pending if the handler suspends. */
-  async run(body: Uint8Array): Promise<void> {
+  async run(body: Uint8Array, handler: ItemHandler<unknown>): Promise<void> {
     this.payload = body;
     const { queue, format } = this.context;
-    const { keptRuns, handler } = this.#owner;
+    const { keptRuns } = this.#owner;
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
     const handling = this.#handling;
     const { signal, work } = handling;
@@ -252,12 +235,17 @@ export class ItemAttempt implements TimedAttempt {
     for (const writer of this.output?.unrecorded.values() ?? []) writer.interrupt();
     if (this.#ending !== undefined || this.#stopped !== undefined) return;
     this.#stopped = new CancelController();
-    void isStuck(this, this.#owner.abandonAfterMs, this.#stopped).then((is) => {
-      if (!is) return;
-      this.context.core.work.abandon(this.work);
-      this.#endHandler('unknown');
-      void this.#decide(() => (this.session.alive ? this.#release(0) : this.#void()));
-    });
+    if (this.batch !== undefined) return this.batch.aborted(this);
+    void isStuck(this, this.#owner.abandonAfterMs, this.#stopped).then(
+      (is) => is && this.abandon(),
+    );
+  }
+
+  /** Frees the slot of a handler that ignores its signal. */
+  abandon(): void {
+    this.context.core.work.abandon(this.work);
+    this.#endHandler('unknown');
+    void this.#decide(() => (this.session.alive ? this.#release(0) : this.#void()));
   }
 
   lose(cancelled: boolean): void {

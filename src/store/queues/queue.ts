@@ -3,6 +3,7 @@
  * its item, so they take effect exactly once.
  */
 
+import { QuorateError } from '../../base/errors.ts';
 import { readOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { write } from '../../primitives/keys.ts';
@@ -17,13 +18,10 @@ import {
 import type { ItemEvent } from '../../primitives/workflow/events.ts';
 import type { SendOutcome } from '../../primitives/workflow/send-or-start.ts';
 import { sendEvent } from '../../primitives/workflow/steps.ts';
-import { hasCode } from '../backends/calls/failures.ts';
 import { escaped, wireName } from '../backends/key-layout.ts';
 import type { ItemRun, Jsonified } from '../items/item-run.ts';
 import {
-  durationOf,
   idText,
-  ifGiven,
   itemOptionNames,
   type PushOptions,
   pushOptionNames,
@@ -49,7 +47,6 @@ import {
 import { checkWork } from '../runtime/task-tracker.ts';
 import { tracePush } from '../runtime/tracing.ts';
 import { Schedules } from '../stored-schedules/schedules.ts';
-import { runSchedules } from '../stored-schedules/waker.ts';
 import {
   encodeForCall,
   encodeValue,
@@ -65,10 +62,15 @@ import {
   type PreparedPush,
   WriteBuffer,
 } from '../writes/write-buffer.ts';
-import { concurrencyOf } from './concurrency.ts';
+import type { ItemHandler } from './attempt-owner.ts';
+import type { BatchHandler } from './batch.ts';
+import {
+  type BatchItem,
+  type BatchRun,
+  type BatchWorkOptions,
+  readBatchOptions,
+} from './batch-options.ts';
 import { describeEvent } from './describe-event.ts';
-import { hooksOf, hookWorker, subscribe } from './hooks.ts';
-import type { ItemHandler } from './item-attempt.ts';
 import {
   type FailedItem,
   type ItemInfo,
@@ -76,18 +78,16 @@ import {
   type QueueInfo,
   queueInfo,
 } from './item-info.ts';
-import { listenersOf } from './listeners.ts';
 import { type ListedItem, type ListOptions, listOf } from './listing.ts';
 import { PendingPush } from './pending-push.ts';
 import { type PurgeOptions, purgeQueue } from './purge.ts';
 import { type RescheduleOptions, reschedule } from './reschedule.ts';
 import { resultOf } from './result-watch.ts';
+import { runWorker } from './run-worker.ts';
 import { type SendOrStartOptions, sendOrStartRun } from './send-or-start.ts';
 import { StoredSettings } from './stored-settings.ts';
 import { Tenant } from './tenant.ts';
 import { type QueueWorkOptions, workOptionNames } from './work-options.ts';
-import { Worker } from './worker.ts';
-import { workerSignals } from './worker-signals.ts';
 
 /** A job queue that any instance can push to and work on. */
 export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> {
@@ -201,54 +201,32 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
     if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
     options = readOptions(options, workOptionNames);
     checkWork(work);
-    const { concurrency: given = 1, signal } = options;
-    const concurrency = concurrencyOf(this.#context, given);
-    const { core, name } = this.#context;
-    const drainMs = ifGiven('drainMs', options.drainMs, durationOf) ?? core.drainMsDefault;
-    const abandonAfterMs =
-      ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
-    const hooks = hooksOf(options);
-    const listeners = listenersOf(this.#context, options);
-    const { quit, stop, isDrainEnding, dispose } = workerSignals(core, signal, drainMs);
-    const shared = {
-      concurrency,
-      abandonAfterMs,
-      quit,
-      stop,
-      isDrainEnding,
-    };
-    const worker = new Worker(this.#context, work as ItemHandler<unknown>, shared, listeners);
-    try {
-      if (!this.#settings.areStoredByWorker || hooks.length > 0) {
-        const isFinal = (error: unknown): boolean =>
-          hasCode(error, 'native-store-required') || hasCode(error, 'invalid-name');
-        const task = {
-          action: 'store the options of a queue',
-          fields: { queue: name },
-          signal: quit,
-          isFinal,
-        };
-        await core.client.supervise(task, () =>
-          Promise.all([
-            // Register hooks first, because a new retention setting may remove items before their
-            // hooks have run.
-            ...hooks.map((hook) => subscribe(this.#context, hook, { signal: quit })),
-            this.#settings.storeAsWorker({ signal: quit }),
-          ]),
-        );
-      }
-      await core.tasks.run(() =>
-        Promise.all([
-          worker.run(),
-          ...hooks.map((hook) => hookWorker(this.#context, hook, shared).run()),
-          runSchedules(this.#context, quit),
-        ]),
-      );
-    } catch (error) {
-      if (!quit.aborted || !(hasCode(error, 'closing') || hasCode(error, 'aborted'))) throw error;
-    } finally {
-      dispose();
+    return runWorker(
+      this.#context,
+      this.#settings,
+      { handler: work as ItemHandler<unknown> },
+      options,
+    );
+  }
+
+  /**
+   * Like {@link Queue.work}, but runs `work` for up to `size` items at once. Returning completes each item that
+   * has not called `fail()`, and throwing fails the attempt of all. It takes no item that has steps.
+   *
+   * @throws QuorateError `invalid-config`, `native-store-required`
+   */
+  async workBatch(
+    work: (items: BatchItem<Value>[], run: BatchRun) => unknown,
+    options: BatchWorkOptions<Value> = {},
+  ): Promise<void> {
+    if (this.#context.core.guard.isInCommand) return this.#context.core.guard.dropCall();
+    const [batch, rest] = readBatchOptions(options);
+    checkWork(work);
+    if (this.#context.workflow !== undefined) {
+      const text = `"${this.name}" is a workflow, whose runs have steps, and so cannot run in batches: use store.queue()`;
+      throw new QuorateError('invalid-config', text);
     }
+    return runWorker(this.#context, this.#settings, { handler: work as BatchHandler, batch }, rest);
   }
 
   /** The number of unfinished items: waiting, delayed, running or sleeping. */

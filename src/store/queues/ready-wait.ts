@@ -1,7 +1,7 @@
 /** An idle worker's wait for items: the leader's long poll, which wakes one worker at a time. */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { whenLaneReady } from '../../primitives/queue/newer-code.ts';
-import { whenReady, whenStartable } from '../../primitives/queue/ready-polls.ts';
+import { whenBatchReady, whenReady, whenStartable } from '../../primitives/queue/ready-polls.ts';
 import type { Rule } from '../../primitives/view.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
@@ -32,4 +32,14 @@ export async function untilReady(
     unlisten();
     ended.fire(undefined);
   }
+}
+
+/** Resolves when `size` items are due, or the limits admit no more. Rejects once `quit` has fired. */
+export async function untilBatchReady(
+  { core, queue, newerPolicy: { version } }: QueueContext,
+  quit: CancelSignal,
+  wanted: { readonly size: number; readonly awaitsUpload: boolean },
+): Promise<void> {
+  const args = { queue, version, ...wanted };
+  while ((await core.executor.poll(whenBatchReady, args, quit)).value === null);
 }

@@ -6,7 +6,8 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { wireDuration } from '../../base/check-number.ts';
 import { shortLived } from '../../base/short-lived.ts';
-import { isolations } from '../../primitives/queue/lifecycle.ts';
+import { after } from '../../ports/sleep.ts';
+import { type BatchRequest, isolations } from '../../primitives/queue/lifecycle.ts';
 import { reportLostClaim } from '../../primitives/queue/lost-claims.ts';
 import { whenRegularReady } from '../../primitives/queue/ready-polls.ts';
 import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
@@ -17,16 +18,18 @@ import type { Reply } from '../runtime/calls.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
+import type { AttemptOwner, ItemHandler } from './attempt-owner.ts';
 import { awaitedQueuesOf } from './awaited-queues.ts';
 import { BackupWait } from './backup-wait.ts';
+import { Batch, type BatchHandler } from './batch.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { claimSlotsOf } from './claim-slots.ts';
 import type { LiveConcurrency } from './concurrency.ts';
-import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
+import { ItemAttempt } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
 import { LongAttempts } from './long-attempts.ts';
 import { expiredText, OldCode } from './old-code.ts';
-import { untilReady } from './ready-wait.ts';
+import { untilBatchReady, untilReady } from './ready-wait.ts';
 import { SlowSteps } from './slow-steps.ts';
 import type { Listeners } from './work-options.ts';
 import type { WorkerSignals } from './worker-signals.ts';
@@ -36,21 +39,26 @@ export interface WorkerOptions extends WorkerSignals {
   readonly abandonAfterMs: number;
 }
 
+/** What a worker calls: a handler for each item, or one for each batch. */
+export type Task =
+  | { readonly handler: ItemHandler<unknown>; readonly batch?: undefined }
+  | { readonly handler: BatchHandler; readonly batch: BatchRequest };
+
 const claimMax = 256;
 /** How often a busy worker checks whether another one has taken the item that must run alone. */
 const isolationPollMs = 250;
 /** How often an idle worker asks whether it may run an item that is retried alone after a crash. */
 const turnPollMs = 2_000;
 
-export class Worker implements AttemptOwner {
+export class Worker implements AttemptOwner<ItemAttempt> {
   readonly context: QueueContext;
-  readonly handler: ItemHandler<unknown>;
   readonly abandonAfterMs: number;
   readonly isDrainEnding: () => boolean;
-  readonly keptRuns: AttemptOwner['keptRuns'] = new KeptRuns();
+  readonly keptRuns: AttemptOwner<ItemAttempt>['keptRuns'] = new KeptRuns();
   readonly listeners: Listeners;
   readonly oldCode: OldCode;
   readonly slowSteps: SlowSteps;
+  readonly #task: Task;
   readonly #concurrency: LiveConcurrency;
   readonly #quit: CancelController;
   readonly #stop: CancelController;
@@ -74,14 +82,14 @@ export class Worker implements AttemptOwner {
 
   constructor(
     context: QueueContext,
-    handler: ItemHandler<unknown>,
+    task: Task,
     { concurrency, abandonAfterMs, quit, stop, isDrainEnding }: WorkerOptions,
     listeners: Listeners = {},
   ) {
     this.listeners = listeners;
     this.oldCode = new OldCode(context);
     this.context = context;
-    this.handler = handler;
+    this.#task = task;
     this.#concurrency = concurrency;
     this.abandonAfterMs = abandonAfterMs;
     this.isDrainEnding = () =>
@@ -156,6 +164,7 @@ export class Worker implements AttemptOwner {
 
   reported(attempt: ItemAttempt): void {
     this.#attempts.delete(attempt);
+    attempt.batch?.reported();
     if (this.#attempts.size === 0) {
       if (this.#isolation === isolations.process) this.context.core.quarantine.taken = false;
       this.#isolation = isolations.none;
@@ -165,6 +174,12 @@ export class Worker implements AttemptOwner {
 
   #freeSlots(): number {
     if (this.#isolation > isolations.none || this.#isPaused) return 0;
+    const { batch } = this.#task;
+    if (batch !== undefined) {
+      const running = new Set(Array.from(this.#handlers, (attempt) => attempt.batch)).size;
+      const { value } = this.#concurrency;
+      return running < value && this.#attempts.size <= value * batch.size ? batch.size : 0;
+    }
     // Native commands apply in order, so a claim may follow completions that have not committed yet.
     const claimsMax =
       this.#concurrency.value * (this.context.core.executor.cluster.isNative ? 2 : 1);
@@ -199,10 +214,12 @@ export class Worker implements AttemptOwner {
       if (offered === isolations.process && this.#isolation < isolations.process)
         core.quarantine.taken = false;
     }
-    const { grants, isolation, drained, suspects, heldBack } = reply.value;
+    const { grants, isolation, drained, suspects, heldBack, batchDelayMs } = reply.value;
     this.#needed = grants.length === 0 ? (suspects ?? isolation) : isolations.none;
     if (this.#backups.hasNews) return;
-    if (suspects !== undefined && drained) {
+    if (batchDelayMs !== undefined && suspects === undefined) await this.#untilReady(batchDelayMs);
+    else if (batchDelayMs !== undefined) await this.#nextChange(Math.min(batchDelayMs, turnPollMs));
+    else if (suspects !== undefined && drained) {
       const offersMore = offered < this.#needed && this.#needed <= this.#offer();
       if (!offersMore) await this.#nextTurn(heldBack === true);
     } else if (suspects !== undefined && isolation === isolations.none) return;
@@ -211,18 +228,29 @@ export class Worker implements AttemptOwner {
     else if (drained) await this.#untilReady();
   }
 
-  /** The leader wakes one worker at a time, so one that pauses must end its poll. */
-  async #untilReady(): Promise<void> {
+  /**
+   * The leader wakes one worker at a time, so one that pauses must end its poll.
+   * @param batchDelayMs when the batch that has begun to fill is due
+   */
+  async #untilReady(batchDelayMs?: number): Promise<void> {
     if (this.#isPaused) return;
     const ended = new CancelController();
     const unlisten = whenFired([this.#quit], (reason) => ended.fire(reason));
     this.#poll = ended;
+    const { context } = this;
+    const { batch } = this.#task;
+    const awaitsUpload = this.#backups.isPending;
+    const size = batchDelayMs === undefined ? 1 : batch!.size;
+    const cancel =
+      batchDelayMs && after(context.core.clock, batchDelayMs, () => ended.fire(undefined));
     try {
-      await untilReady(this.context, ended, this.#backups.isPending);
+      if (batch === undefined) await untilReady(context, ended, awaitsUpload);
+      else await untilBatchReady(context, ended, { size, awaitsUpload });
     } catch (error) {
       if (!ended.aborted) throw error;
     } finally {
       unlisten();
+      if (cancel) cancel();
     }
   }
 
@@ -275,6 +303,7 @@ export class Worker implements AttemptOwner {
         isNative && (workflow || policy.crashes) ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
       backedUp: this.#backups.markFor(session),
+      batch: this.#task.batch,
     };
     const limits = { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY };
     try {
@@ -317,6 +346,7 @@ export class Worker implements AttemptOwner {
         'queue items were running when their worker died; retrying them',
       );
     }
+    const task = this.#task;
     const started: ItemAttempt[] = [];
     const startedMs = core.clock.monotonicMs();
     for (const { id, key, token, place, details } of value.grants) {
@@ -340,8 +370,10 @@ export class Worker implements AttemptOwner {
           'a queue item was running when its worker died; retrying it alone',
         );
       }
-      void attempt.run(blobs[details.blob]!);
+      if (task.batch === undefined) void attempt.run(blobs[details.blob]!, task.handler);
     }
+    if (task.batch !== undefined && started.length > 0)
+      new Batch(started, task.handler, this.abandonAfterMs).start(blobs);
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;
       for (const attempt of started) attempt.watchTimeout(elapsedMs);

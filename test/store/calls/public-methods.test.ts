@@ -89,6 +89,7 @@ const classes = {
       push: (queue) => queue.push(1),
       pushMany: (queue) => queue.pushMany([{ value: 1 }]),
       work: (queue) => queue.work(nothing),
+      workBatch: (queue) => queue.workBatch(nothing),
       result: (queue) => queue.result('a'),
       retry: (queue) => queue.retry('a'),
       discard: (queue) => queue.discard('a'),
@@ -252,7 +253,7 @@ describe('a method with an effect', () => {
       t.requests.length = 0;
       const called = Promise.try(call, handle, t.store);
       // These run until the store closes, so they end at once.
-      if (/\.(work|schedule)$/.test(name)) await t.within(1_000, called);
+      if (/\.(work|workBatch|schedule)$/.test(name)) await t.within(1_000, called);
       else await t.within(1_000, rejects(called, 'closing'));
       expect(commandsIn(t.requests)).toEqual([]);
     },

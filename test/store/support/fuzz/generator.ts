@@ -107,6 +107,7 @@ export class EntryGenerator {
       ['tenants', { queue, limit: 2 }],
       ['items', { queue, state, limit: 2, tenant: 'a', reverse: this.#chance(0.5) }],
       ['queue-ready', queue],
+      ['queue-batch-ready', { queue, size: 2, awaitsUpload: false }],
       ['item', { queue, id }],
       [
         'items',
@@ -271,6 +272,7 @@ export class EntryGenerator {
         timeMs: this.nowMs - this.#pick([0, 100, 1e9]),
         sequence: this.below(20),
       })),
+      batch: this.#newer(() => ({ size: this.#pick([1, 3]), waitMs: this.#pick([0, 0, 500]) })),
     },
   ];
 

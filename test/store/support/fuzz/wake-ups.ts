@@ -8,6 +8,7 @@ import type { KvMachine } from '../../../../src/kv/machine.ts';
 import { readOutput } from '../../../../src/primitives/output/rules.ts';
 import { whenLaneReady } from '../../../../src/primitives/queue/newer-code.ts';
 import {
+  whenBatchReady,
   whenReady,
   whenRegularReady,
   whenStartable,
@@ -18,6 +19,7 @@ const waits = ['p', 'q'].flatMap((queue): { rule: AnyRule; args: unknown }[] => 
   { rule: whenReady, args: queue },
   { rule: whenRegularReady, args: queue },
   { rule: whenStartable, args: queue },
+  ...[1, 3].map((size) => ({ rule: whenBatchReady, args: { queue, size, awaitsUpload: false } })),
   { rule: whenLaneReady, args: { queue, version: 2 } },
   ...['x', 'y'].map((id) => ({ rule: readOutput, args: { queue, id, mark: '0', position: 0 } })),
 ]);
