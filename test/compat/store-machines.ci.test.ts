@@ -73,14 +73,20 @@ test.for(['the latest release', 'this release'])(
     for (const key of ['ada', 'bob'])
       expect(await credit(now, 'other', key)).toEqual(['invalid-input', undefined]);
 
-    // A job that began under the latest release may vary its input, but not one that began under this.
+    // A job that began under 0.8 may vary its input, but not one that began under this release.
+    const lenient = await import(
+      join(await releasedCheckout(context, '5f9d711c'), 'dist/src/store.js')
+    );
+    const older = await openReplica(lenient, endpoint);
     const varying = now.store.queue<boolean>('varying');
     void varying.work(async (isOld, { id }) => [
-      await credit(isOld ? old : now, `${id}-1`, id),
+      await credit(isOld ? older : now, `${id}-1`, id),
       await credit(now, `${id}-2`, id),
     ]);
     expect(await varying.result(await varying.push(true))).toEqual([100, 100]);
     expect(await varying.result(await varying.push(false))).toEqual([100, ['invalid-input', null]]);
+
+    await older.store.close();
 
     // A job's key goes from the latest release to this one, which holds and shortens it, and back.
     await credit(old, 'joe', 'job');
@@ -115,8 +121,8 @@ test.for(['the latest release', 'this release'])(
   },
 );
 
-test('the first open of older state only records its shape, which the latest release ignores', async (context) => {
-  const checkout = await releasedCheckout(context, latestRelease);
+test('the first open of the state of 0.8 only records its shape, which that release ignores', async (context) => {
+  const checkout = await releasedCheckout(context, '5f9d711c');
   const old: typeof current = await import(join(checkout, 'dist/src/store.js'));
   const { endpoint: endpoints, stop } = await startServer([], {}, currentServer);
   onTestFinished(stop);

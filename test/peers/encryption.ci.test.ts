@@ -120,7 +120,7 @@ test.for<[string, Join]>([
 ])('rejects a relay that %s', async ([, join]) => {
   const { store, port } = await member();
   const { address } = await relay(port, join);
-  await expect(client(address).put('key', 'value')).rejects.toMatchObject({ code: 'wrong-secret' });
+  await expect(client(address).put('key', 'value')).rejects.toThrow('offers no encryption');
   expect(await store.get('key')).toBeUndefined();
 });
 
