@@ -143,7 +143,9 @@ async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> 
   state.leaving = context.branch;
   const idle = new Promise<void>((resolve) => state.leave(locks, resolve));
   await Promise.all([encoding, idle]).then(
-    ([body]) => link.host.continueAsNew(body),
+    // It stands for the handler's return, so an interruption voids it too.
+    ([body]) =>
+      link.host.signal.voidedBy() ? link.host.interrupted(0) : link.host.continueAsNew(body),
     (error: unknown) => link.host.fail(error),
   );
 }

@@ -1,7 +1,7 @@
 /** The rule for stopping, on virtual time. `stopping.ci.test.ts` runs rows of the table on real members. */
 import { describe, expect, it } from 'vitest';
 import { drainMsDefault } from '../../../src/store/runtime/core.ts';
-import { type ItemRun, memoryStore, PermanentError } from '../../../src/store.ts';
+import { type ItemRun, memoryStore, PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { forever, rejects, rig as undrained, whenAborted } from '../support/rig.ts';
 import { type Cell, cells, handlerOf, kinds } from '../support/stopping-table.ts';
 
@@ -252,6 +252,27 @@ it.each(['returns', 'throws'])("a step's postpone() keeps its delay if it then %
   expect(t.seen).toEqual(['call']);
   await t.pass(31_000);
   expect(t.seen).toEqual(['call', 'call']);
+});
+
+it('continueAsNew() after a loop that the signal has ended does not count', async () => {
+  const t = rig();
+  const handler = async (day: unknown, run: WorkflowRun) => {
+    if (day === 'next') return;
+    for (let page = 0; page < 3 && !run.signal.aborted; page++)
+      await run.step('page', async ({ finish }) => {
+        if (t.seen.length === 0) await loop(t, run.signal);
+        return finish(t.seen.push(page));
+      });
+    await run.continueAsNew('next');
+  };
+  void t.store.workflow('w').work(handler);
+  await t.store.workflow('w').push('first', { id: 'run' });
+  await t.pass(100);
+  void t.store.close();
+  await t.pass(6_000);
+  void t.other.workflow('w').work(handler);
+  await t.within(1_000, t.other.workflow('w').result('run'));
+  expect(t.seen).toEqual([0, 1, 2]);
 });
 
 it('a failure before the signal uses its attempt, although its steps end after it', async () => {
