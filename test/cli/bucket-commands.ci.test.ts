@@ -72,6 +72,21 @@ test('`--into` makes an independent, encrypted store, and only reads the origina
   expect(await shop.get('card')).toBe('confidential');
 });
 
+test('a restore and a copy send the encryption headers of their flags', async () => {
+  const { shell, mock, store, env } = await setUp();
+  await store.close();
+  mock.demands = ['aws:kms:dsse', 'key'];
+  const restore = (flags: string) =>
+    shell.run(`quorate restore --bucket s3://test/shop ${flags}`, {
+      ...env,
+      STORE_ENCRYPTION_KEY: 'key',
+    });
+  const headers = '--s3-encryption aws:kms:dsse --s3-kms-key-id key';
+  expect(await restore('--into s3://test/copy')).toEqual(says(1, '--s3-kms-key-id'));
+  expect(await restore(`--into s3://test/copy ${headers}`)).toEqual(says(0, 'Restored into'));
+  expect(await restore(`--keep-time --yes ${headers}`)).toEqual(says(0, 'Restored'));
+});
+
 test.each([
   ['a byte-order mark and CRLF', '\ufeffkey\r\n', (text: string) => text],
   ['a final space', 'key \n', (text: string) => text.replace('\n', '')],

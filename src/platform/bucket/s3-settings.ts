@@ -6,6 +6,7 @@ import { isIP } from 'node:net';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketCredentials, BucketOptions } from '../../ports/bucket.ts';
+import { encryptionHeaders } from './s3-encryption.ts';
 
 export interface S3Settings {
   /** `s3://BUCKET/PREFIX` */
@@ -19,9 +20,10 @@ export interface S3Settings {
   /** Empty, or ends in a slash. */
   readonly prefix: string;
   readonly region: string;
-  /** The headers of every request, and the additional ones of an upload. */
+  /** The headers of every request. */
   readonly headers: Headers;
-  readonly uploadHeaders: Headers;
+  /** The encryption headers of an upload, if the options name them. */
+  readonly uploadHeaders: Headers | undefined;
   credentials(): Promise<BucketCredentials>;
 }
 
@@ -159,18 +161,15 @@ async function baseOf(
 function encryptionOf(options: BucketOptions): Pick<S3Settings, 'uploadHeaders' | 'flags'> {
   const keyId = firstText(options.kmsKeyId);
   const kind = options.serverSideEncryption ?? (keyId && 'aws:kms');
-  if (kind === undefined) return { uploadHeaders: {}, flags: [] };
-  const uploadHeaders = { 'x-amz-server-side-encryption': kind };
+  if (kind === undefined) return { uploadHeaders: undefined, flags: [] };
+  const uploadHeaders = encryptionHeaders(kind, keyId);
   const flags = ['--s3-encryption', kind];
   if (keyId === undefined) return { uploadHeaders, flags };
   if (/[^!-~]/.test(keyId))
     throw wrongValue('cluster.bucket.kmsKeyId', keyId, "a KMS key's id, ARN or alias");
   if (kind === 'AES256')
     throw invalidBucket("`cluster.bucket.kmsKeyId` needs `serverSideEncryption: 'aws:kms'`");
-  return {
-    uploadHeaders: { ...uploadHeaders, 'x-amz-server-side-encryption-aws-kms-key-id': keyId },
-    flags: [...flags, '--s3-kms-key-id', keyId],
-  };
+  return { uploadHeaders, flags: [...flags, '--s3-kms-key-id', keyId] };
 }
 
 function pathStyleOption({ forcePathStyle }: BucketOptions): boolean | undefined {
