@@ -17,8 +17,10 @@ const rebuildEvery = 10_000;
 
 export class LockIndex {
   readonly #model: Model;
-  /** For each lock, how many keys (holders and waiters) it has, and under `LOCK~PERMITS`, how many state each number but 1. */
+  /** For each lock, how many keys (holders and waiters) it has. */
   #counts: Map<ByteString, number> | undefined;
+  /** For each lock, how many of those keys state each number of permits but 1. */
+  readonly #stated = new Map<ByteString, Map<number, number>>();
   #untilRebuild = 0;
 
   constructor(model: Model) {
@@ -38,8 +40,16 @@ export class LockIndex {
 
   /** How many of the keys that {@link LockIndex.keyCount} counts state this number of permits, or none. */
   countStating(prefix: ByteString, permits: number): number {
-    const count = (stated: number): number => this.#counts?.get(`${prefix}~${stated}`) ?? 0;
+    const count = (stated: number): number => this.#stated.get(prefix)?.get(stated) ?? 0;
     return count(permits) + count(Number.POSITIVE_INFINITY);
+  }
+
+  /** How many of those keys state more than this number of permits, which is at least 1. */
+  countAbove(prefix: ByteString, permits: number): number {
+    let total = 0;
+    for (const [stated, count] of this.#stated.get(prefix) ?? [])
+      if (stated > permits) total += count;
+    return total;
   }
 
   /** Call it with the events of every revision that may have changed a lock's keys. */
@@ -55,6 +65,7 @@ export class LockIndex {
 
   clear(): void {
     this.#counts = undefined;
+    this.#stated.clear();
     this.#untilRebuild = 0;
   }
 
@@ -70,16 +81,19 @@ export class LockIndex {
     const text = latin1(key);
     const lock = lockOf(text);
     if (lock === undefined) return;
-    this.#add(lock, change);
+    add(this.#counts!, lock, change);
     const permits = permitsOf(text);
-    if (permits > 1) this.#add(`${lock}~${permits}`, change);
+    if (permits <= 1) return;
+    const stated = this.#stated.getOrInsertComputed(lock, () => new Map());
+    add(stated, permits, change);
+    if (stated.size === 0) this.#stated.delete(lock);
   }
+}
 
-  #add(name: ByteString, change: number): void {
-    const count = (this.#counts!.get(name) ?? 0) + change;
-    if (count === 0) this.#counts!.delete(name);
-    else this.#counts!.set(name, count);
-  }
+function add<Key>(counts: Map<Key, number>, key: Key, change: number): void {
+  const count = (counts.get(key) ?? 0) + change;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
 }
 
 function boundsOf(prefix: ByteString): [from: Uint8Array, to: Uint8Array] {

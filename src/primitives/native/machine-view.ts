@@ -184,12 +184,9 @@ export class MachineView implements NativeView {
     // The index only saves the scan: the result and the charge are the same without it.
     const { index } = this.locks;
     const count = index.keyCount(prefix);
-    if (
-      count !== undefined &&
-      (count >= permits || count === index.countStating(prefix, permits))
-    ) {
+    if (count !== undefined) {
       this.charge(Math.min(count, permits) * keyChangeBytes);
-      return count < permits;
+      return count < permits && count === index.countAbove(prefix, count);
     }
     const keys = this.keys(prefix, endOf(prefix), permits);
     this.charge(keys.length * keyChangeBytes);

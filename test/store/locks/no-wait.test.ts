@@ -1,9 +1,11 @@
 /** Callers with `waitMs: 0` take a free permit, or leave no trace. */
-import { expect, it, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { LockIndex } from '../../../src/primitives/native/lock-index.ts';
 import { losingReply, numbers, rejects, rig } from '../support/rig.ts';
 
 const now = { waitMs: 0 };
+
+afterEach(() => vi.restoreAllMocks());
 
 it('writes nothing when it is refused, and names the lock of a list that was taken', async () => {
   const t = rig();
@@ -88,4 +90,14 @@ it.each([0, 5])('sends no request that its caller has given up on (waitMs %i)', 
   await rejects(t.within(1_500, t.store.acquire('a', { waitMs })), 'timeout');
   await t.within(1_000, Promise.all(slow));
   expect(t.sent('lock') + t.sent('try-lock')).toBe(0);
+});
+
+it('does not scan a semaphore whose holders state different permits, as in a deploy', async () => {
+  const t = rig();
+  await t.store.acquire('a', { ...now, permits: 50 });
+  const scans = vi.spyOn(t.cluster.memory.machine.model, 'keys');
+  const tries = numbers(100).map((at) => t.store.acquire('a', { ...now, permits: 60 + (at % 2) }));
+  const outcomes = await Promise.allSettled(tries);
+  expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(49);
+  expect(scans).not.toHaveBeenCalled();
 });
