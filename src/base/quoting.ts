@@ -3,9 +3,9 @@
 const valueCharactersMax = 200;
 const searchedCharactersMax = 200_000;
 const userInfo = /:\/\/[^\s/]*@/g;
-/** Parameters of signed URLs and connection strings, such as `sig`, `api_key` and `AccountKey`. */
+/** Parameters of signed URLs and connection strings, such as `sig`, `api_key`, `AccountKey` and `pwd`. */
 const secretParameter =
-  /((?:^|[?&;"'])[\w-]{0,40}(?:key|sig|signature|token|secret|password|credential)=)[^\s&;"']+/gi;
+  /((?:^|[?&;"'])[\w-]{0,40}(?:key|sig|signature|token|secret|password|credential)=|\b(?:password|pwd)=)[^\s&;"']+/gi;
 
 /** Keeps both ends, because a stack's frames follow its message. */
 export function shortened(text: string, charactersMax: number): string {

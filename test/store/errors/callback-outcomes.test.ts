@@ -36,6 +36,20 @@ describe.each<[string, Call]>([
     for (const error of [new Error('bad'), new Own('timeout', 'mine')])
       await expect(call(rig().store, () => Promise.reject(error))).rejects.toBe(error);
   });
+
+  it('keeps the fields and the stack of what the application throws, and sets maybeApplied', async () => {
+    class Own extends QuorateError {}
+    for (const Class of [QuorateError, Own]) {
+      const error = Object.assign(new Class('timeout', 'the provider is slow'), { status: 409 });
+      const failed = call(rig().store, () => Promise.reject(error));
+      const { stack } = error;
+      expect(await rejects(failed, 'timeout')).toMatchObject({
+        status: 409,
+        stack,
+        maybeApplied: true,
+      });
+    }
+  });
 });
 
 it('flush() has maybeApplied if it times out after its callback', async () => {

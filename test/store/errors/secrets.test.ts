@@ -13,6 +13,7 @@ it.each<[string, () => unknown]>([
   ['a string', () => url],
   ['an object', () => ({ request: { url, quoted: `"${url}"` } })],
   ['a field', () => Object.assign(new Error('failed'), { input: url, code: url })],
+  ['a connection string', () => new Error(`${url} uid=sa;Pwd=hidden; host=db password=hidden`)],
   ['a cause', () => new Error('failed', { cause: new AggregateError([new Error(url), { url }]) })],
   ['a message that is cut in the password', () => new Error(`${url} ${'x'.repeat(3_925)} ${url}`)],
 ])('no job, step or scheduled run stores the password in %s', async (_, make) => {

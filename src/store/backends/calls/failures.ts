@@ -95,14 +95,18 @@ export function throwAsApplied(error: unknown): never {
 
 /**
  * The error of a call that has run the caller's callback, which may have written. An error of one of the
- * callback's own calls says nothing about its earlier ones, and remains reachable as the `cause`.
+ * callback's own calls says nothing about its earlier ones. It is copied, because other calls may share it.
  */
 export function afterCallback(error: unknown): unknown {
   if (!isQuorateError(error) || error.maybeApplied) return error;
   // A copy of the application's own subclass would no longer be one.
-  if (!Object.hasOwn(Object.getPrototypeOf(error) ?? {}, errorMark)) return error;
-  const { code, message, details, cause = error } = error;
-  return new QuorateError(code, message, { maybeApplied: true, details, cause });
+  if (!Object.hasOwn(Object.getPrototypeOf(error) ?? {}, errorMark)) {
+    Reflect.set(error, 'maybeApplied', true);
+    return error;
+  }
+  const { code, message, stack, cause = error } = error;
+  const copy = new QuorateError(code, message, { cause });
+  return Object.assign(copy, error, { stack, maybeApplied: true });
 }
 
 /** The message and stack of anything thrown, without credentials, and cut to a size that can always be stored. */
