@@ -317,10 +317,14 @@ export function readTime(name: string, given: unknown): number | undefined {
       given,
       'a valid Date, a time in milliseconds, or ISO text with an offset',
     );
-  // As seconds, these are the years from 2001 to 2286. As milliseconds, they are early 1970.
+  rejectSeconds(name, timeMs);
+  return timeMs;
+}
+
+/** As seconds, these are the years from 2001 to 2286. As milliseconds, they are early 1970. */
+export function rejectSeconds(name: string, timeMs: number): void {
   if (timeMs >= 1e9 && timeMs <= 1e10)
     throw wrongValue(name, timeMs, 'a time in milliseconds, not seconds: multiply it by 1,000');
-  return timeMs;
 }
 
 export function timeOf(given: Date | number, nowMs: number): number {

@@ -24,7 +24,9 @@ import { startWaiting } from './run-waits.ts';
 import { Timetable } from './timetable.ts';
 
 /** The timing of each name that is active on a store, and how many schedules have it. */
-const activeNamesOf = perStore(() => new Map<string, { readonly timing: string; count: number }>());
+const activeNamesOf = perStore(
+  () => new Map<string, { readonly times: Timetable; count: number }>(),
+);
 
 /** A job that this instance schedules. */
 export class Schedule {
@@ -110,12 +112,12 @@ export class Schedule {
 
   #register(): void {
     const { name } = this;
-    const { pattern, timeZone } = this.#job.times;
-    const timing = `"${pattern.trim().replace(/\s+/g, ' ').toUpperCase()}" in ${timeZone}`;
+    const { times } = this.#job;
     const names = activeNamesOf(this.#core);
-    const active = names.getOrInsert(name, { timing, count: 0 });
-    if (active.timing !== timing) {
-      const text = `cannot schedule the job "${name}" at ${timing}, because this store already schedules it at ${active.timing}: stop() that one or use another name`;
+    const active = names.getOrInsert(name, { times, count: 0 });
+    if (active.count > 0 && !active.times.equals(times)) {
+      const timing = ({ pattern, timeZone }: Timetable) => `"${pattern}" in ${timeZone}`;
+      const text = `cannot schedule the job "${name}" at ${timing(times)}, because this store already schedules it at ${timing(active.times)}: stop() that one or use another name`;
       throw new QuorateError('invalid-config', text, { details: { name } });
     }
     if (active.count++ > 0) {

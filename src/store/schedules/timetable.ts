@@ -1,6 +1,7 @@
 /** The times of a cron pattern or a single date in a time zone, in milliseconds since the epoch. */
-import { Cron } from 'croner';
+import { Cron, CronPattern } from 'croner';
 import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
 import { shortened } from '../../base/quoting.ts';
 
 const dayMs = 86_400_000;
@@ -48,6 +49,12 @@ export class Timetable {
 
   get isSingleDate(): boolean {
     return this.#dateMs !== undefined;
+  }
+
+  /** Whether both have the same times, however they are spelled. */
+  equals(other: Timetable): boolean {
+    if (this.isSingleDate || other.isSingleDate) return this.#dateMs === other.#dateMs;
+    return isSameZone(this.timeZone, other.timeZone) && matchesOf(this) === matchesOf(other);
   }
 
   /** The first time later than `afterMs`, if there is one. */
@@ -128,6 +135,11 @@ function kept<Value>(values: Map<string, Value>, key: string, create: () => Valu
   if (values.size === keptMax) values.clear();
   values.set(key, value);
   return value;
+}
+
+/** The values that each field of a pattern matches. */
+function matchesOf({ pattern }: Timetable): string {
+  return stringifyJson({ ...new CronPattern(pattern), pattern: undefined });
 }
 
 /** An empty name means the system's time zone, which can change. */

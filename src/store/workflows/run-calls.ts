@@ -3,6 +3,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { recordPatch } from '../../primitives/workflow/branch-rules.ts';
+import { rejectSeconds } from '../items/options.ts';
 import { sleepMsOf, timeMsOf, waitMsOf } from '../items/pause-times.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
@@ -34,9 +35,7 @@ export function addCalls(
   );
   if (context.workflow === undefined) return;
   run.sleepUntil = shortLived((name: string, date: Date | string | number) =>
-    runner().perform('date', name, () =>
-      planPause(runner(), sleepMsOf(timeMsOf(date) - context.core.clock.wallMs())),
-    ),
+    runner().perform('date', name, () => planDate(runner(), timeMsOf(date))),
   );
   run.invoke = shortLived(
     (name: string, queue: PushTarget<unknown>, value: unknown, options: ItemOptions = {}) =>
@@ -75,6 +74,17 @@ function planStep(runner: StepRunner, work: StepWork, options: StepOptions | und
 
 function planPause({ calls }: StepRunner, durationMs: number | undefined): Plan {
   return { start: (call) => calls.pause(call, durationMs) };
+}
+
+function planDate({ calls, records, link }: StepRunner, timeMs: number): Plan {
+  const durationMs = sleepMsOf(timeMs - link.host.context.core.clock.wallMs());
+  return {
+    start(call) {
+      // A run that has passed this sleep already must still be able to finish.
+      if (records.get(call.key) === undefined) rejectSeconds('date', timeMs);
+      return calls.pause(call, durationMs);
+    },
+  };
 }
 
 function planChild(

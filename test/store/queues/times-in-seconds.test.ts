@@ -26,3 +26,21 @@ it('any other time in the past is due at once', async () => {
   for (const runAt of [0, 1e9 - 1, 1e10 + 1]) await queue.push(1, { runAt });
   expect(await queue.counts()).toMatchObject({ waiting: 3 });
 });
+
+it('sleepUntil() fails a run with a time in seconds, unless the run has passed that sleep', async () => {
+  const t = rig();
+  const workflow = t.store.workflow('w');
+  let date = 0;
+  void workflow.work(async (_, run) => {
+    await run.sleepUntil('trial', date);
+    await run.sleep('later', 600_000);
+  });
+  const earlier = await workflow.push(1);
+  await t.pass(100);
+  date = 1_800_000_000;
+  const later = await workflow.push(1);
+  await t.pass(700_000);
+  expect(await workflow.get(earlier)).toMatchObject({ state: 'completed' });
+  const error = expect.stringContaining('not seconds');
+  expect(await workflow.get(later)).toMatchObject({ state: 'failed', error });
+});

@@ -43,7 +43,11 @@ it('a run is a health warning from an hour after its next time until it ends', a
 it('a second schedule of a name throws if its timing differs, until the first is stopped', async () => {
   const store = memoryStore();
   const schedule = (cron: string, options = {}) => store.schedule('job', cron, () => {}, options);
-  const same = [schedule('0 3 * * MON'), schedule('0  3 * * mon', { timeZone: 'UTC' })];
+  const same = [
+    schedule('0 3 * * MON'),
+    schedule('0  3 * * mon', { timeZone: 'UTC' }),
+    schedule('0 0 3 * * 1', { timeZone: 'Etc/UTC' }),
+  ];
   for (const each of same) {
     await rejects(() => schedule('0 4 * * *'), 'invalid-config', '"job"', '0 4 * * *', '0 3 * *');
     await rejects(() => schedule('0 3 * * MON', { timeZone: 'Asia/Tokyo' }), 'invalid-config');
