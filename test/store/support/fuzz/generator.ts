@@ -95,6 +95,8 @@ export class EntryGenerator {
   queries(): Call[] {
     const [queue, id, held] = [this.#queue(), this.#id(), this.#held()];
     const state = this.#pick(['waiting', 'delayed', 'running', 'sleeping', 'completed', 'failed']);
+    const [cursor, reverse] = [this.#maybe(this.#text), this.#chance(0.5)];
+    const page = { queue, state, limit: 5, cursor, reverse };
     const calls: [string, unknown][] = [
       ['get', this.#key()],
       ['counter-get', 'quorate/counter/a'],
@@ -105,14 +107,11 @@ export class EntryGenerator {
       ['queues', {}],
       ['tenant', { queue, tenant: 'a' }],
       ['tenants', { queue, limit: 2 }],
-      ['items', { queue, state, limit: 2, tenant: 'a', reverse: this.#chance(0.5) }],
+      ['items', { ...page, tenant: 'a' }],
       ['queue-ready', queue],
       ['queue-batch-ready', { queue, size: 2, awaitsUpload: false }],
       ['item', { queue, id }],
-      [
-        'items',
-        { queue, state, limit: 5, cursor: this.#maybe(this.#text), reverse: this.#chance(0.5) },
-      ],
+      ['items', page],
       ['outcomes', { queue, ids: [id], tickets: this.#newer(() => [this.#ticket()]) }],
       ['queue-regular-ready', queue],
       ['queue-startable', queue],
