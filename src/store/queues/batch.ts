@@ -61,6 +61,7 @@ export class Batch {
   /** The batch's signal fires for an interruption, and once every item is cancelled or has timed out. */
   aborted(attempt: ItemAttempt): void {
     const { reason, interruption } = attempt.signal;
+    if (attempt.signal.isCutShort) this.#signal.take();
     this.#live.delete(attempt);
     const isNeeded = interruption === undefined && this.#live.size > 0;
     if (isNeeded || this.#signal.reason !== undefined) return;
@@ -122,7 +123,8 @@ export class Batch {
     this.#ended.fire(undefined);
     for (const [attempt, { outcome, failure = thrown }] of this.#members) {
       attempt.signal.hasPushedSince ||= signal.hasPushedSince;
-      if (failure === undefined) outcome.resolve();
+      // The batch's own signal has decided whether its return counts.
+      if (failure === undefined) outcome.resolve(attempt.signal.finish());
       else outcome.reject(failure.error);
     }
   }

@@ -26,13 +26,14 @@ export async function runWorker<Value>(
     ifGiven('abandonAfterMs', options.abandonAfterMs, durationOf) ?? context.abandonAfterMs;
   const hooks = hooksOf(options);
   const listeners = listenersOf(context, options);
-  const { quit, stop, isDrainEnding, dispose } = workerSignals(core, signal, drainMs);
+  const { quit, stop, isDrainEnding, outer, dispose } = workerSignals(core, signal, drainMs);
   const shared = {
     concurrency,
     abandonAfterMs,
     quit,
     stop,
     isDrainEnding,
+    outer,
   };
   const worker = new Worker(context, work, shared, listeners);
   try {

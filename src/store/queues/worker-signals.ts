@@ -3,6 +3,7 @@ import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { after } from '../../ports/sleep.ts';
 import { aborted } from '../backends/calls/deadline.ts';
 import type { Core } from '../runtime/core.ts';
+import { HandlerSignal } from '../runtime/handler-signal.ts';
 
 export interface WorkerSignals {
   /** Fires when the worker must stop claiming items. */
@@ -11,6 +12,8 @@ export interface WorkerSignals {
   readonly stop: CancelController;
   /** Whether half of the time between the two has passed. */
   readonly isDrainEnding: () => boolean;
+  /** The handler whose signal the worker was given, as in `lead(name, ({ signal }) => queue.work(…, { signal }))`. */
+  readonly outer: HandlerSignal | undefined;
 }
 
 /** Call `dispose` when the worker has ended. */
@@ -46,5 +49,5 @@ export function workerSignals(
     // Fire `stop` even after a clean drain, to end the long polls that the worker still has open.
     if (quit.aborted) stop.fire(quit.reason);
   };
-  return { quit, stop, isDrainEnding, dispose };
+  return { quit, stop, isDrainEnding, outer: HandlerSignal.of(signal), dispose };
 }

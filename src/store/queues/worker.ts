@@ -16,6 +16,7 @@ import { nameOfWire } from '../backends/key-layout.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
+import type { Interruption } from '../runtime/handler-signal.ts';
 import type { Session } from '../runtime/session.ts';
 import { KeptRuns } from '../workflows/kept-runs.ts';
 import type { AttemptOwner, ItemHandler } from './attempt-owner.ts';
@@ -62,6 +63,7 @@ export class Worker implements AttemptOwner<ItemAttempt> {
   readonly #concurrency: LiveConcurrency;
   readonly #quit: CancelController;
   readonly #stop: CancelController;
+  readonly #outer: WorkerSignals['outer'];
   /** Attempts whose outcome has not committed. */
   readonly #attempts = new Set<ItemAttempt>();
   readonly #cancels: CancelWatch;
@@ -83,7 +85,7 @@ export class Worker implements AttemptOwner<ItemAttempt> {
   constructor(
     context: QueueContext,
     task: Task,
-    { concurrency, abandonAfterMs, quit, stop, isDrainEnding }: WorkerOptions,
+    { concurrency, abandonAfterMs, quit, stop, isDrainEnding, outer }: WorkerOptions,
     listeners: Listeners = {},
   ) {
     this.listeners = listeners;
@@ -96,6 +98,7 @@ export class Worker implements AttemptOwner<ItemAttempt> {
       isDrainEnding() || awaitedQueuesOf(context.core).pauses(context.queue);
     this.#quit = quit;
     this.#stop = stop;
+    this.#outer = outer;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
     this.#longAttempts = new LongAttempts(context, this.#attempts);
     this.slowSteps = new SlowSteps(context, this.#attempts);
@@ -123,7 +126,8 @@ export class Worker implements AttemptOwner<ItemAttempt> {
   async #run(): Promise<void> {
     const { core, name } = this.context;
     whenFired([this.#stop], (reason) => {
-      for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason, 'stop');
+      for (const attempt of this.#attempts)
+        if (attempt.undecided) this.#interrupt(attempt, reason, 'stop');
       this.#changed();
     });
     whenFired([this.#quit], () => this.#changed());
@@ -391,13 +395,19 @@ export class Worker implements AttemptOwner<ItemAttempt> {
     this.#unlistenSession = whenFired([session.lost], (reason) => {
       for (const attempt of this.#attempts) {
         if (attempt.session !== session) continue;
-        attempt.abort(reason, 'lost-session');
+        this.#interrupt(attempt, reason, 'lost-session');
         if (!session.wasBlocked && !this.#quit.aborted) this.#reportLost(attempt);
       }
       // The store may have been restored to an earlier state.
       this.keptRuns.clear();
       this.#changed();
     });
+  }
+
+  #interrupt(attempt: ItemAttempt, reason: unknown, interruption: Interruption): void {
+    // Its handler can read the outer signal as if it were its own.
+    if (this.#outer?.isCutShort) attempt.signal.take();
+    attempt.abort(reason, interruption);
   }
 
   /** Without a timeout, the report stays ahead of the next claim through an outage. */

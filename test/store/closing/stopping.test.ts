@@ -275,6 +275,24 @@ it('continueAsNew() after a loop that the signal has ended does not count', asyn
   expect(t.seen).toEqual([0, 1, 2]);
 });
 
+it.each([
+  [false, 'waiting'],
+  [true, 'completed'],
+])("a batch that stops at its leader's signal, with finish() %s, is %s", async (says, state) => {
+  const t = rig();
+  void t.store.lead('l', ({ signal }) =>
+    t.queue.workBatch((_, run) => loop(t, signal).then(() => says && run.finish()), {
+      signal,
+      size: 1,
+    }),
+  );
+  await t.queue.push(1, { id: 'job' });
+  await t.pass(100);
+  void t.store.close();
+  await t.pass(6_000);
+  expect(await t.remote.get('job')).toMatchObject({ state });
+});
+
 it('a failure before the signal uses its attempt, although its steps end after it', async () => {
   const t = rig();
   const item = await shutDownDuring(t, async (_, run) => {

@@ -66,6 +66,13 @@ const pushJob = (store: Store) => store.queue('jobs').push(1, { id: 'item' });
 /** How an instance runs each kind, and what makes it run once. */
 export const kinds = {
   job: [inJob((_, run, handler) => handler(run, run)), pushJob],
+  'job of a worker inside lead()': [
+    (store, handler) =>
+      store.lead('l', (held) =>
+        store.queue('jobs').work((_, run) => handler(run, held), { signal: held.signal }),
+      ),
+    pushJob,
+  ],
   "a queue's step": [
     (store, handler, signal) =>
       store.queue('jobs').work((_, run) => run.step('s', (step) => handler(step, run)), { signal }),
@@ -122,6 +129,11 @@ function cellOf(kind: Cell['kind'], cause: Cell['cause'], reaction: Cell['reacti
   if (isUnderLock && cause === "worker's stop" && (needsOwnSignal || /ignores/.test(reaction)))
     return [];
   if (kind === 'lock()' && reaction === 'hands over') return [];
+  if (kind.includes('lead()')) {
+    // The leader has taken its signal for the worker, which therefore has no stop of its own.
+    const runsAgain = reaction !== 'hands over';
+    return cause === "worker's stop" ? [] : [{ kind, cause, reaction, runsAgain }];
+  }
   // With an ordinary failure, it is the job's choice.
   if (kind.includes('swallows') && cause === "worker's stop" && /without/.test(reaction)) return [];
   const isLockLost = kind === 'lock()' && cause === 'lost session';
