@@ -74,6 +74,7 @@ const simulating = [
   'test/store/backends/clustered-opening.test.ts',
   'test/store/calls/turn-order.test.ts',
   'test/store/host-process/extended-prototypes-late.test.ts',
+  'test/store/queues/outbox-recovery.ci.test.ts',
   'test/store/simulation/{channel-hand-over,scenarios}.ci.test.ts',
 ];
 /** The remaining tests change their process, measure its resource usage, or load few modules. */

@@ -145,6 +145,13 @@ export type {
   StoreQueryOptions,
 } from './store/machines/store-machine.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
+export type { Outbox, OutboxOptions, OutboxRowOptions } from './store/outbox/outbox.ts';
+export type {
+  OutboxQuery,
+  OutboxRow,
+  OutboxStatements,
+  StoredOutboxRow,
+} from './store/outbox/table.ts';
 export type {
   OutputChunk,
   OutputEvent,

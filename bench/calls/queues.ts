@@ -337,6 +337,14 @@ export const schedules = suite({
         (q, name) => q.store.deleteSchedule(name),
       ),
     ],
+    'Store.outbox, Outbox.row + wake + stop': [
+      async (q) => {
+        const outbox = q.store.outbox('main', { read: () => [], remove: nothing });
+        await outbox.row(q.store.queue('due'), value);
+        outbox.wake();
+        await outbox.stop();
+      },
+    ],
     'Store.runSchedule': [(q) => q.store.runSchedule('nightly')],
   },
 });

@@ -41,7 +41,7 @@ export const untimed: Readonly<Record<string, RegExp>> = {
     /^(connectOperator|runHolding|Operat(or|ion)\.\w+|Store\.(finalize|backup))$/,
   'It is for tests.': /^(memoryStore|MemoryStore\.\w+)$/,
   'The application implements it.':
-    /^(EventResponse|Bucket|TextLogger|Format|FormatLike|LiveConcurrency)\.\w+$/,
+    /^(EventResponse|Bucket|TextLogger|Format|FormatLike|LiveConcurrency|OutboxStatements)\.\w+$/,
   'It only connects Nest to calls that have rows.': /^quorate\/nestjs$/,
   '`npm run bench -- next` times it, because it needs a built application.': /^quorate\/next$/,
 };

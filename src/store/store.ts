@@ -38,6 +38,7 @@ import type { StoreCommandContext } from './machines/context.ts';
 import { deleteMachine } from './machines/deletion.ts';
 import { StoreMachine } from './machines/store-machine.ts';
 import { storeRegistry } from './metrics/store-registry.ts';
+import { Outbox, type OutboxOptions } from './outbox/outbox.ts';
 import { allQueues, type QueueInfo } from './queues/item-info.ts';
 import { Queue } from './queues/queue.ts';
 import { type AnyEvents, Workflow, type WorkflowOptions } from './queues/workflow.ts';
@@ -531,6 +532,30 @@ export class Store extends Keyspace<string> {
     options: WorkflowOptions = {},
   ): unknown {
     return new Workflow(this.#core, name, format, options);
+  }
+
+  /**
+   * Opens an outbox: a table in your database whose rows become items, so that a job commits with your
+   * transaction. One of the instances that call this relays the rows, with your two statements.
+   *
+   * @throws QuorateError `invalid-config`, `invalid-name`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore, type OutboxRow, type OutboxStatements } from 'quorate/store';
+   *
+   * declare const statements: OutboxStatements;
+   * declare function insertWithOrder(row: OutboxRow): Promise<void>;
+   *
+   * const store = memoryStore();
+   * const outbox = store.outbox('main', statements);
+   * await insertWithOrder(await outbox.row(store.queue('mails'), { to: 'ada@example.org' }));
+   * outbox.wake();
+   * ```
+   */
+  outbox(name: string, options: OutboxOptions): Outbox {
+    if (this.#core.guard.isInCommand) throw this.#core.guard.fail();
+    return new Outbox(this.#core, name, options);
   }
 
   /** All queues that have items or stored options, with their counts. */

@@ -94,6 +94,7 @@ const handles: Record<string, (use: Use) => unknown> = {
   Topic: the(store.topic('t')),
   Queue: the(store.queue('q')),
   Tenant: the(store.queue('q').tenant('t')),
+  Outbox: the(store.outbox('o', { read: () => [], remove() {} })),
   Workflow: the(store.workflow('w')),
   Schedules: the(store.queue('q').schedules),
   ItemRun: inRun((run) => run),
@@ -174,7 +175,7 @@ const opaque = new Set(
 const exempt = new RegExp(
   [
     // The application implements these, and Quorate or a library calls them.
-    /^Bucket\.|\.(encodeOutcome|announce|onAttemptFailed)\(|^(RateLimitStore|StorageDriver|WorkerHost)\./,
+    /^(Bucket|Outbox(Options|Statements))\.|\.(encodeOutcome|announce|onAttemptFailed)\(|^(RateLimitStore|StorageDriver|WorkerHost)\./,
     // These take a library, or pass the options on to it.
     /#(sessionStore\(0|localSessions|rateLimiter)/,
     // These take a request, a queue, a schema or a machine, and no options.

@@ -75,26 +75,6 @@ function external(hangsAt: unknown) {
 }
 
 describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
-  it.each(['before', 'after'])(
-    'the outbox sends a row once, if cut off %s its delete',
-    async (when) => {
-      const mail = external('ada');
-      const database = external('delete');
-      let rows = [{ id: '1', value: 'ada' }];
-      const remove = async () => {
-        if (when === 'after') rows = [];
-        await database.call('delete', '1');
-        rows = [];
-      };
-      const app = await deploy('outbox', { read: async () => rows, remove }, mail.call);
-      await app.world.until(() => database.hasHung() && mail.hasHung());
-      await app.lose(loss);
-      await app.result('mails', '1');
-      await app.world.until(() => rows.length === 0);
-      expect([mail.calls.length, mail.effects()]).toEqual([2, ['ada']]);
-    },
-  );
-
   it.each(['charge', 'ship', 'refund'])(
     'the saga has one outcome, if cut off in %s',
     async (step) => {
@@ -232,16 +212,6 @@ it('debounced edits run once through a crash, and again if the run is cut off', 
   await app.lose('crash');
   await app.result('reindex', 'home');
   expect(calls).toHaveLength(2);
-});
-
-it('the outbox moves several batches in one run, and passes an invalid row', async () => {
-  const { call, effects } = external('none');
-  let rows = ['a', 'b', null, 'c'].map((value, at) => ({ id: `${at}`, value }));
-  const remove = async (ids: string[]) => (rows = rows.filter(({ id }) => !ids.includes(id)));
-  const app = await deploy('outbox', { read: async () => rows.slice(0, 2), remove }, call);
-  await app.world.until(() => rows.length < 4);
-  await app.world.pass(2_000);
-  expect([effects(), rows]).toEqual([['a', 'b', 'c'], [{ id: '2', value: null }]]);
 });
 
 it.each([

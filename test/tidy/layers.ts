@@ -125,6 +125,7 @@ export const storeLayers: readonly string[] = [
   'stored-schedules',
   'workflows',
   'queues',
+  'outbox',
   'metrics',
   '.',
 ];

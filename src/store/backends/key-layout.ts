@@ -21,6 +21,7 @@
  * | `quorate/queue/NAME/waiting/DUE-ID` | a line of JSON about the item, then the item |
  * | `quorate/queue/NAME/failed/DUE-ID` | the same for dead-lettered items |
  * | `quorate/queue/NAME/worker/…` | the id of the item that a worker has claimed |
+ * | `quorate/outbox/NAME/receipt/…` | the rows that one write has pushed; `…/lead/…` as for locks |
  * | `quorate/unhandled/NAME/HASH…` | the copy of an event; see `workflows/event-copies.ts` |
  * | `quorate/next/`, `quorate/next/SLOT` | the revalidations of Next.js; see `adapters/next/revalidation.ts` |
  * | `quorate/socket.io/TOPIC/SERVER/…` | as for locks; exists while that server is alive |
@@ -63,6 +64,7 @@ export type NamedKind =
   | 'cache'
   | 'counter'
   | 'limit'
+  | 'outbox'
   | 'queue'
   | 'socket.io';
 

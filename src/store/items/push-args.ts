@@ -70,7 +70,7 @@ export function describePush(
   if (tenant !== undefined) Object.assign(push, { tenant });
   if (options.delayMaxMs !== undefined) Object.assign(push, { delayMaxMs: delayMaxMsOf(options) });
   if (version !== undefined) Object.assign(push, { version });
-  if (retryDefaults !== undefined) addRetryDefaults(core, push, retryDefaults, options);
+  if (retryDefaults !== undefined) addRetryDefaults(context, push, options);
   const { retryMs, backoff, keepCompleted, keepFailed } = options;
   if ((options.name ?? retryMs ?? backoff ?? keepCompleted ?? keepFailed) !== undefined)
     addTraits(core, name, push, {
@@ -105,18 +105,21 @@ function rejectOwnId({ core, name, queue }: QueueContext, wireId: string, id: st
   );
 }
 
-/** Adds the queue's retry options that the push has not set itself. */
-function addRetryDefaults(
-  { executor: { cluster } }: Core,
-  push: object,
-  ofQueue: RetryDefaults,
+/** The queue's retry options that the push has not set itself. */
+export function retryDefaultsOf(
+  { retryDefaults = {} }: QueueContext,
   options: ItemOptions,
-): void {
-  const left = Object.entries(ofQueue).filter(
+): RetryDefaults | undefined {
+  const left = Object.entries(retryDefaults).filter(
     ([name]) => options[name as keyof RetryDefaults] === undefined,
   );
-  if (left.length === 0) return;
-  const retryDefaults = Object.fromEntries(left);
+  return left.length === 0 ? undefined : Object.fromEntries(left);
+}
+
+function addRetryDefaults(context: QueueContext, push: object, options: ItemOptions): void {
+  const { cluster } = context.core.executor;
+  const retryDefaults = retryDefaultsOf(context, options);
+  if (retryDefaults === undefined) return;
   // A new store learns the cluster's level only before it sends its first call.
   const usable = () => (cluster.has('producer-retries') ? retryDefaults : undefined);
   if (cluster.mode === undefined) defineGetter(push, 'retryDefaults', usable);

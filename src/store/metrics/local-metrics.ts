@@ -1,8 +1,10 @@
-/** The metrics of limiters, caches, local sessions and channels. They need no quorum. */
+/** The metrics of limiters, caches, local sessions, outboxes and channels. They need no quorum. */
 import type { Registry } from '../../member/monitoring/prometheus.ts';
 import { linkOf } from '../channels/link.ts';
 import { addLocalMetric, type Sample } from '../local/local-metric.ts';
 import { type LocalCopy, localStateOf } from '../local/local-state.ts';
+import { relaysOf } from '../outbox/outbox.ts';
+import type { Relay } from '../outbox/relay.ts';
 import type { Core } from '../runtime/core.ts';
 import { addSharedCacheMetrics } from '../shared-cache/open-caches.ts';
 
@@ -35,6 +37,18 @@ export function addLocalMetrics(core: Core, registry: Registry): void {
   ofLimiters('reports_total', 'Reports that this instance sent to the store.', 'reports');
   ofLimiters('late_reports_total', 'Reports that failed or took longer than waitMs.', 'late');
   ofLimiters('overflows_total', 'Calls beyond the cap on keys or reports in flight.', 'overflows');
+
+  const ofRelays = (name: string, help: string, read: (stats: Relay['stats']) => number): void =>
+    add(`outbox_${name}`, help, ['outbox'], () =>
+      [...relaysOf(core)].map(([outbox, { stats }]) => [[outbox], read(stats)]),
+    );
+  ofRelays('blocked_rows', 'Rows that cannot be pushed.', ({ blockedRows }) => blockedRows);
+  ofRelays('full_tenants', 'Tenants whose rows wait for room.', ({ fullTenants }) => fullTenants);
+  ofRelays(
+    'last_read_timestamp_seconds',
+    'When the relay last read the table.',
+    ({ readAtMs }) => readAtMs / 1000,
+  );
 
   add(
     'channel_dropped_messages_total',

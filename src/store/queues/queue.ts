@@ -129,6 +129,11 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
     return this.#schedules;
   }
 
+  /** For an outbox's rows. @internal */
+  get internals(): { readonly context: QueueContext<Value>; readonly settings: StoredSettings } {
+    return { context: this.#context, settings: this.#settings };
+  }
+
   /** One tenant's limits, pause and items. @throws QuorateError `invalid-name` unless it is given a name */
   tenant(name: string): Tenant<Value> {
     return new Tenant(this.#context, this.#settings, name);

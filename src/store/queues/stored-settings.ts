@@ -35,6 +35,7 @@ export class StoredSettings {
   #sharing: Dependent[] | undefined;
   /** How many waiting pushes have each id. */
   readonly #pushedIds = new Map<ByteString, number>();
+  #background: Promise<void> | undefined;
 
   constructor(context: QueueContext) {
     this.#context = context;
@@ -48,6 +49,17 @@ export class StoredSettings {
     await this.#send(limits, true);
     this.areStoredByWorker = true;
     this.#noteStored();
+  }
+
+  /** For a push that another process may make. It keeps trying through an outage. */
+  storeInBackground(): void {
+    if (this.#areStored || this.#background !== undefined) return;
+    const { core, name } = this.#context;
+    const task = { action: 'store the options of a queue', fields: { queue: name } };
+    this.#background = core.client.persist(task, async () => {
+      if (!this.#areStored) await this.#send({}, false);
+      this.#noteStored();
+    });
   }
 
   /**

@@ -115,10 +115,17 @@ export class ClusterMode {
    * @throws QuorateError `native-store-required`, `timeout`, `aborted`, `closing`
    */
   async require(need: Need, subject: string, limits: Limits): Promise<void> {
-    const isMet = (): boolean =>
-      this.isNative && (need === 'native' || hasBehaviour(this.#features, need));
-    if (!isMet()) await this.#client.retry(limits, (attempt) => this.check(attempt));
-    if (isMet()) return;
+    if (!this.#meets(need)) await this.#client.retry(limits, (attempt) => this.check(attempt));
+    this.requireKnown(need, subject);
+  }
+
+  /**
+   * Like {@link ClusterMode.require}, but by the latest check, so it needs no quorum.
+   * @throws QuorateError `native-store-required`
+   */
+  requireKnown(need: Need, subject: string): void {
+    if (this.#meets(need)) return;
+    this.refreshFeatures();
     if (!this.isNative || need === 'native') throw nativeRequired(subject);
     throw new QuorateError('native-store-required', `cannot use ${subject} yet: ${levelRemedy}`, {
       details: { feature: releaseOf(need) },
@@ -198,6 +205,10 @@ export class ClusterMode {
       if (!status.migrating) return;
       await this.#client.rest(50, limits.signal);
     }
+  }
+
+  #meets(need: Need): boolean {
+    return this.isNative && (need === 'native' || hasBehaviour(this.#features, need));
   }
 
   #learn(status: Status | undefined): void {

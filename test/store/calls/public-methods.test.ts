@@ -25,6 +25,7 @@ const first = (iterable: AsyncIterable<unknown>) => iterable[Symbol.asyncIterato
 const cacheOptions = { ttlMs: 1_000, staleMs: 100 };
 const rate = { points: 1, perMs: 1_000 };
 const empty = machine({ state: {}, commands: {} });
+const noRows = { read: () => [], remove: nothing };
 const disposal = String(Symbol.asyncDispose);
 
 const classes = {
@@ -40,6 +41,7 @@ const classes = {
       resetLimit: (store) => store.resetLimit('a'),
       finalize: (store) => store.finalize(),
       schedule: (store) => store.schedule('s', '* * * * *', nothing),
+      outbox: (store) => store.outbox('o', noRows),
       runSchedule: (store) => store.runSchedule('s'),
       deleteSchedule: (store) => store.deleteSchedule('s'),
       flush: (store) => store.flush(() => {}),
@@ -203,6 +205,10 @@ const classes = {
     open: (store) => store.schedule('s', '* * * * *', nothing),
     exempt: ['stop'],
   }),
+  Outbox: methods({
+    open: (store) => store.outbox('o', noRows),
+    exempt: ['row', 'wake', 'stop'],
+  }),
   StoreMachine: methods({
     open: (store) => store.machine('other', empty),
     exempt: ['onChange', 'close', disposal],
@@ -253,7 +259,7 @@ describe('a method with an effect', () => {
       t.requests.length = 0;
       const called = Promise.try(call, handle, t.store);
       // These run until the store closes, so they end at once.
-      if (/\.(work|workBatch|schedule)$/.test(name)) await t.within(1_000, called);
+      if (/\.(work|workBatch|schedule|outbox)$/.test(name)) await t.within(1_000, called);
       else await t.within(1_000, rejects(called, 'closing'));
       expect(commandsIn(t.requests)).toEqual([]);
     },

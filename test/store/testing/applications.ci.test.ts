@@ -10,6 +10,7 @@ import * as library from '../../../src/store.ts';
 import { simulateStore } from '../../../src/testing.ts';
 import { guideExamples, runnable } from '../../docs/guide-examples.ts';
 import { sized } from '../../soak/sized.ts';
+import { OutboxTable } from '../support/outbox-table.ts';
 import { confirmed, Ledger, type Program, program } from './planted-bugs.ts';
 
 const size = sized<Partial<Program>>({ short: { instances: 2, calls: 1 }, full: { seeds: 3 } });
@@ -92,11 +93,6 @@ const add =
   (entry: string, key: string) =>
     ledger.add(entry + suffix, key);
 const once = (entry: string) => ledger.count(entry) === 1;
-const rows = new Map<string, { id: string; value: string }>();
-const outbox = {
-  read: async () => [...rows.values()],
-  remove: async (ids: string[]) => ids.map((id) => rows.delete(id)),
-};
 
 const recipes: Record<string, Recipe> = {
   approval: {
@@ -156,11 +152,6 @@ const recipes: Record<string, Recipe> = {
     isDone: async (id, api) =>
       (await api(id, ({ queries }: Opened) => queries.cents!('ada'))) === 100,
   },
-  outbox: {
-    args: (outside) => [outside(outbox), outside(add())],
-    request: (_, id) => rows.set(id, { id, value: id }),
-    isDone: (id) => once(id) && !rows.has(id),
-  },
   'paged-index': {
     request: (api, id, store) =>
       store.flush(() => api.commands.place!({ id, user: id, product: 'tea' })),
@@ -205,7 +196,6 @@ it.each([...inManual.keys()])('the recipe %s', async (name) => {
   const { args, request, isDone } = recipes[name]!;
   await passes(
     program({
-      beforeRun: () => [ledger.clear(), rows.clear()],
       start: async (store, { outside }) => ({
         store,
         api: await start(store, ...(args?.(outside) ?? [])),
@@ -217,6 +207,40 @@ it.each([...inManual.keys()])('the recipe %s', async (name) => {
       },
       async check({ app, outcomes }) {
         for (const id of confirmed(outcomes)) expect(await isDone(id, app.api), id).toBe(true);
+      },
+    }),
+  );
+});
+
+it('an outbox', () => {
+  let table = new OutboxTable();
+  let calls = 0;
+  return passes(
+    program({
+      beforeRun() {
+        ledger.clear();
+        table = new OutboxTable();
+        calls = 0;
+      },
+      start(store, { outside }) {
+        const mails = store.queue('mails', library.text, { keepCompleted: { count: 0 } });
+        void mails.work((to, { id }) => outside(ledger).add(to, id));
+        const { read, remove } = table.statements;
+        const statements = outside({
+          read: async (query: library.OutboxQuery) => read(query),
+          remove: async (ids: string[]) => remove(ids),
+        });
+        return { mails, outbox: store.outbox('main', statements) };
+      },
+      async workload({ app: { mails, outbox } }) {
+        const to = `${calls++}`;
+        table.insert(await outbox.row(mails, to));
+        outbox.wake();
+        return to;
+      },
+      check({ outcomes }) {
+        for (const to of confirmed(outcomes)) expect(ledger.count(to), to).toBe(1);
+        expect(table.rows).toEqual([]);
       },
     }),
   );

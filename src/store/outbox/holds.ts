@@ -1,0 +1,71 @@
+/** What the relay remembers between passes about rows that must wait, so that it does not keep trying them. */
+import { getTenant } from '../../primitives/queue/tenant-rules.ts';
+import { hasCode } from '../backends/calls/failures.ts';
+import type { Core } from '../runtime/core.ts';
+import type { Pushable } from './receipts.ts';
+import type { Row } from './table.ts';
+
+const retryMs = 5_000;
+/** A row that no pass has tried for this long has probably been deleted. */
+const forgetMs = 60_000;
+const tenantsPerCheck = 500;
+
+export class Holds {
+  /** By name: the push that found the tenant full. */
+  readonly fullTenants = new Map<string, Pushable['push']>();
+  readonly #core: Core;
+  readonly #outbox: string;
+  /** By id: when a row that can't be pushed was last tried. */
+  readonly #triedMs = new Map<string, number>();
+  #checkedMs = 0;
+
+  constructor(core: Core, outbox: string) {
+    this.#core = core;
+    this.#outbox = outbox;
+  }
+
+  /** How often to ask whether full tenants have room. It keeps to 500 queries a second. */
+  get checkEveryMs(): number {
+    return this.fullTenants.size === 0 ? Infinity : 100 + 2 * this.fullTenants.size;
+  }
+
+  stateOf({ id }: Row): 'new' | 'blocked' | 'due' {
+    const triedMs = this.#triedMs.get(id);
+    if (triedMs === undefined) return 'new';
+    return this.#core.clock.monotonicMs() - triedMs < retryMs ? 'blocked' : 'due';
+  }
+
+  /** Reports a row that can't be pushed, the first time that this relay meets it. */
+  block({ id, seq, tenant }: Row, err: unknown): void {
+    const { logger, clock } = this.#core;
+    logger[this.#triedMs.has(id) ? 'debug' : 'error'](
+      { err, outbox: this.#outbox, id, seq, tenant },
+      'a row of an outbox cannot be pushed, and holds back the later rows of its tenant or group: remove the cause, or delete the row',
+    );
+    this.#triedMs.set(id, clock.monotonicMs());
+  }
+
+  /** Call it only between passes. Resolves to whether a tenant has room again. */
+  async refresh(signal: AbortSignal): Promise<boolean> {
+    const { clock, executor } = this.#core;
+    const nowMs = clock.monotonicMs();
+    for (const [id, triedMs] of this.#triedMs)
+      if (nowMs - triedMs > forgetMs) this.#triedMs.delete(id);
+    if (nowMs - this.#checkedMs < this.checkEveryMs) return false;
+    this.#checkedMs = nowMs;
+    const full = [...this.fullTenants];
+    const check = async ([name, { queue, tenant }]: (typeof full)[number]): Promise<void> => {
+      try {
+        const { value } = await executor.run(getTenant, { queue, tenant: tenant! }, { signal });
+        if (value.size >= (value.limits.sizeMax ?? Infinity)) return;
+      } catch (error) {
+        // A role that may only push finds out by pushing.
+        if (!hasCode(error, 'access-denied')) throw error;
+      }
+      this.fullTenants.delete(name);
+    };
+    for (let at = 0; at < full.length; at += tenantsPerCheck)
+      await Promise.all(full.slice(at, at + tenantsPerCheck).map(check));
+    return this.fullTenants.size < full.length;
+  }
+}

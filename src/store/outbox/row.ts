@@ -1,0 +1,68 @@
+/**
+ * The stored form of a push. Rows outlive releases, so a change needs a new `format`, and must keep the
+ * fields by which an older relay holds back the row's group.
+ */
+import { wireDuration } from '../../base/check-number.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
+import { type Push, pushShape } from '../../primitives/queue/push.ts';
+import type { Row } from './table.ts';
+
+const format = 1;
+
+export interface RowContent {
+  readonly outbox: string;
+  readonly id: string;
+  readonly push: Push;
+  /** On the wall clock. It replaces the push's delay, which would start again when the row is relayed. */
+  readonly dueMs: number | undefined;
+  readonly value: Uint8Array;
+}
+
+export function encodeRow({ value, ...fields }: RowContent): string {
+  return stringifyJson({ format, ...fields, value: value.toBase64() });
+}
+
+/** A row that may be corrupt, or come from another release. */
+export class ParsedRow {
+  readonly row: Row;
+  readonly #fields: Partial<Record<keyof RowContent | 'format', unknown>> = {};
+
+  constructor(row: Row) {
+    this.row = row;
+    try {
+      this.#fields = Object(JSON.parse(row.body));
+    } catch {
+      // `decode()` reports it.
+    }
+  }
+
+  /** Its queue and group, if it has a group that can be read. */
+  get group(): string | undefined {
+    const { queue, group } = Object(this.#fields.push) as Partial<Push>;
+    return typeof group === 'string' && typeof queue === 'string' ? `${queue}/${group}` : undefined;
+  }
+
+  /** @throws QuorateError `invalid-input` */
+  decode(outbox: string, wallMs: number): { push: Push; value: Uint8Array } {
+    const { format: given, outbox: owner, id, push, dueMs = 0, value } = this.#fields;
+    if (typeof given === 'number' && given > format)
+      throw invalid(`has the format ${given}, which is newer than this release: upgrade Quorate`);
+    if (
+      given !== format ||
+      !pushShape(push) ||
+      typeof value !== 'string' ||
+      !Number.isFinite(dueMs)
+    )
+      throw invalid('has a corrupt body: check that the column stores long text unchanged');
+    if (owner !== outbox)
+      throw invalid(
+        `belongs to the outbox ${stringifyJson(owner)}: give each outbox its own table`,
+      );
+    if (id !== this.row.id) throw invalid('has another id than row() gave it: insert it unchanged');
+    const delayMs = wireDuration(Math.max(0, (dueMs as number) - wallMs)) || undefined;
+    return { push: { ...push, delayMs }, value: Uint8Array.fromBase64(value) };
+  }
+}
+
+const invalid = (why: string): QuorateError => new QuorateError('invalid-input', `the row ${why}`);
