@@ -20,12 +20,12 @@ const timeoutMs = 600_000;
 
 /**
  * reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop. Next.js takes far
- * longer to install and build than the other frameworks. nestjs.ci.test.ts runs Nest, and
- * chat.ci.test.ts the chat.
+ * longer to install and build than the other frameworks. nestjs.ci.test.ts runs Nest,
+ * chat.ci.test.ts the chat, and webhooks.ci.test.ts the webhooks.
  */
 const leftOut = sized({
-  short: ['pm2', 'shop', 'next', 'nest', 'chat'],
-  full: ['pm2', 'shop', 'nest', 'chat'],
+  short: ['pm2', 'shop', 'next', 'nest', 'chat', 'webhooks'],
+  full: ['pm2', 'shop', 'nest', 'chat', 'webhooks'],
 });
 
 /** Install the dependencies once for all examples. */
