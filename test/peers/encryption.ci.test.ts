@@ -117,10 +117,11 @@ test.for<[string, Join]>([
       pipe(server, dialer);
     },
   ],
-])('rejects a relay that %s', async ([, join]) => {
+])('rejects a relay that %s', async ([how, join]) => {
   const { store, port } = await member();
   const { address } = await relay(port, join);
-  await expect(client(address).put('key', 'value')).rejects.toThrow('offers no encryption');
+  const code = how.startsWith('removes both') ? 'version-mismatch' : 'wrong-secret';
+  await expect(client(address).put('key', 'value')).rejects.toMatchObject({ code });
   expect(await store.get('key')).toBeUndefined();
 });
 
