@@ -1,9 +1,10 @@
-/** Makes a run's workload calls as clients would: at overlapping times, and again if a fault cuts one off. */
+/** Makes a run's workload calls as clients would: at overlapping times, and again if a fault cuts one off, unless they give up. */
 import { whenFired } from '../base/cancel-signal.ts';
 import { hasCode, isQuorateError } from '../base/has-code.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { Refusal } from '../machine/refusal.ts';
 import { brief } from '../platform/virtual/source-line.ts';
+import { currentRequest } from '../platform/virtual/virtual-process.ts';
 import { sleep } from '../ports/sleep.ts';
 import type { Instance } from './instance.ts';
 import type { WorkloadOutcome } from './options.ts';
@@ -50,7 +51,7 @@ export class Clients {
       const others = stage.running.filter((each) => each !== instance);
       instance = others[call % others.length] ?? instance!;
       const { state } = await this.#attempt(instance, call, new SeededRandom(seed));
-      if (state !== 'unknown' || attempt === attemptsMax) break;
+      if (state !== 'unknown' || attempt === attemptsMax || stage.givesUp(call)) break;
       await sleep(stage.clock, attempt * repeatDelaysMs[random.below(repeatDelaysMs.length)]!);
     }
     this.pending.delete(call);
@@ -90,7 +91,8 @@ export class Clients {
     const { app } = instance;
     instance.requests++;
     stage.note(instance, `workload call ${call} begins`);
-    instance.enter(async () => stage.settings.workload({ app, random, call })).then(confirm, fail);
+    const serve = async () => stage.settings.workload({ app, random, call });
+    instance.enter(() => currentRequest.run(call, serve)).then(confirm, fail);
     return promise;
   }
 }

@@ -1,6 +1,7 @@
 /** One process of the application, from its start until it crashes or has closed. */
-import { CancelController } from '../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { isQuorateError } from '../base/has-code.ts';
+import { wrongValue } from '../base/known-options.ts';
 import { brief, sourceLine } from '../platform/virtual/source-line.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { sleep } from '../ports/sleep.ts';
@@ -48,9 +49,18 @@ export class Instance extends SimulatedProcess implements Caller {
     };
   }
 
+  get isIdle(): boolean {
+    return this.requests === 0 && this.store.core.work.filter(() => true).length === 0;
+  }
+
   start(): void {
     const { store, name, stage } = this;
-    this.enter(async () => stage.settings.start(store, { outside, instance: name })).then(
+    const onCrash = (end: () => unknown): void => {
+      if (typeof end !== 'function')
+        throw wrongValue('the argument of onCrash()', end, 'a function');
+      whenFired([this.killed], () => stage.world.guard(() => void end()));
+    };
+    this.enter(async () => stage.settings.start(store, { outside, onCrash, instance: name })).then(
       (app) => {
         this.app = app;
         if (this.state === 'starting') this.state = 'running';
@@ -84,8 +94,7 @@ export class Instance extends SimulatedProcess implements Caller {
   #slowed(delayMs: number): number {
     const { stage } = this;
     if (!stage.slowsPolling || stage.isChecking || this.state !== 'running') return delayMs;
-    const isIdle = this.requests === 0 && this.store.core.work.filter(() => true).length === 0;
-    if (!isIdle || ++this.#idleTimers <= idleTimersMax) return delayMs;
+    if (!this.isIdle || ++this.#idleTimers <= idleTimersMax) return delayMs;
     const leastMs = Math.min(2 ** this.#idleTimers, Math.floor(stage.settings.settleMs / pollsMin));
     stage.hasSlowed ||= leastMs > delayMs;
     return Math.max(delayMs, leastMs);

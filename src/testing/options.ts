@@ -4,7 +4,14 @@ import { type NamesOf, readOptions, readValue, wrongValue } from '../base/known-
 import type { Random } from '../ports/random.ts';
 import type { Store } from '../store/store.ts';
 
-export const faultKinds = ['crash', 'lost-reply', 'partition', 'deploy', 'recovery'] as const;
+export const faultKinds = [
+  'crash',
+  'lost-reply',
+  'partition',
+  'deploy',
+  'recovery',
+  'give-up',
+] as const;
 
 /** A kind of fault. */
 export type StoreFaultKind = (typeof faultKinds)[number];
@@ -13,6 +20,11 @@ export type StoreFaultKind = (typeof faultKinds)[number];
 export interface StartContext {
   /** Wraps a fake of another system, an object or a function, so that faults can strike at its calls. */
   readonly outside: <Fake extends object>(fake: Fake) => Fake;
+  /**
+   * Registers what the outside world does when this instance dies or exits, such as closing its connections,
+   * which releases their locks and rolls back their transactions.
+   */
+  readonly onCrash: (end: () => unknown) => void;
   /** The instance's name. Each replacement has a new one. */
   readonly instance: string;
 }
@@ -27,7 +39,7 @@ export interface StoreWorkloadContext<App> {
   readonly call: number;
 }
 
-/** How one attempt of a workload call ended. A call is repeated after an `unknown` attempt. */
+/** How one attempt of a workload call ended. A call is repeated after an `unknown` attempt, unless its client gives up. */
 export type WorkloadOutcome<Value> = { readonly call: number } & (
   | { readonly state: 'confirmed'; readonly value: Value; readonly error?: undefined }
   | { readonly state: 'rejected' | 'unknown'; readonly value?: undefined; readonly error?: unknown }
@@ -47,7 +59,7 @@ export interface SimulateStoreOptions<App, Value> {
   readonly start: (store: Store, context: StartContext) => App | Promise<App>;
   /** One request of a client. A programming error, an `invalid-config` or a failed assertion fails the run. */
   readonly workload: (context: StoreWorkloadContext<App>) => Value | Promise<Value>;
-  /** Called at the end of each run. To fail it, throw, or return false, 0, a description, an error or a list with one of them. Default: none. */
+  /** Called at the end of each run. It passes only by returning `true`. To say why it fails, throw or return a text. Default: none. */
   readonly check?: (context: StoreCheckContext<App, Value>) => unknown;
   /** Resets your fakes before each of the many runs. Default: none. */
   readonly beforeRun?: () => unknown;
@@ -71,6 +83,8 @@ export interface SimulateStoreOptions<App, Value> {
 export interface StoreSimulationSummary {
   readonly seeds: number;
   readonly runs: number;
+  /** The single faults that were not tried, because the application is too large for a seed's budget. */
+  readonly skippedPoints: number;
   /** The attempts of all runs. If few were confirmed, the simulation tested little. */
   readonly outcomes: Readonly<Record<WorkloadOutcome<unknown>['state'], number>>;
   /** Faults injected, by kind. */

@@ -2,6 +2,7 @@
  * `outside()`: a proxy through which instances call a fake of another system. The fake runs in the outside
  * world's context, so its timers survive the caller's crash.
  */
+import { whenFired } from '../base/cancel-signal.ts';
 import { wrongValue } from '../base/known-options.ts';
 import { isPlainObject } from '../base/type-checks.ts';
 import { brief, sourceLine } from '../platform/virtual/source-line.ts';
@@ -9,6 +10,7 @@ import { virtualProcess } from '../platform/virtual/virtual-process.ts';
 import { never } from '../store/backends/memory/instance-backend.ts';
 import { type Call, cutMs } from './plans.ts';
 import type { Caller } from './roles.ts';
+import { CallerDied } from './simulated-process.ts';
 
 type Callable = (...args: unknown[]) => unknown;
 
@@ -72,9 +74,9 @@ function callFake(fake: Callable, self: unknown, args: unknown[], path: string):
   if (caller.killed.aborted) return noReply(caller);
   const { stage } = caller;
   const line = stage.trace && `(${args.map(brief).join(', ')}) ${sourceLine() ?? ''}`;
-  const call = stage.begin(caller, 'outside', `outside: ${path}`, line);
+  const call = stage.begin(caller, 'outside', `outside: ${path}`, line, statementOf(args));
   if (caller.killed.aborted) return noReply(caller);
-  const given = args.map((arg) => argumentOf(caller, arg));
+  const given = args.map((arg) => argumentOf(caller, arg, path));
   const result = stage.world.enter(() => Reflect.apply(fake, self, given));
   if (tagOf(result) === 'Promise')
     return replyLater(caller, call, result as Promise<unknown>, path);
@@ -88,9 +90,16 @@ async function replyLater(caller: Caller, call: Call, result: Promise<unknown>, 
   // Meanwhile the caller loses its session, and may then act on what it has read.
   if (fault === 'partition') await caller.sleep(cutMs);
   await caller.travel();
+  if (caller.killed.aborted) return never();
   if (fault === 'lost-reply') throw lostReply(path);
   if (settled.status === 'rejected') throw settled.reason;
   return resultOf(settled.value, path);
+}
+
+/** Tells the calls of one method apart, as those of `query(sql)` or `query({ text })`. */
+function statementOf([first]: unknown[]): string | undefined {
+  const text: unknown = isObject(first) && isPlainObject(first) ? Object(first).text : first;
+  return typeof text === 'string' ? text : undefined;
 }
 
 const lostReply = (path: string) => new LostReply(`the reply of ${path}() was lost`);
@@ -113,11 +122,28 @@ function resultOf(value: unknown, path: string): unknown {
   return isHandle ? proxyOf(value, `${path}()`) : value;
 }
 
-function argumentOf(caller: Caller, given: unknown): unknown {
+function argumentOf(caller: Caller, given: unknown, path: string): unknown {
   if (typeof given !== 'function' || fakes.has(given)) return unwrapped(given);
-  const apply = (callback: Callable, self: unknown, args: unknown[]) =>
-    caller.killed.aborted ? never() : caller.enter(() => Reflect.apply(callback, self, args));
+  const apply = (callback: Callable, self: unknown, args: unknown[]): unknown => {
+    if (caller.killed.aborted) return whileAlive(caller, never());
+    // A transaction's `tx` is a handle too. Otherwise a crashed instance could go on using it.
+    const handles = args.map((arg) => resultOf(arg, path));
+    const result = caller.enter(() => Reflect.apply(callback, self, handles));
+    return tagOf(result) === 'Promise' ? whileAlive(caller, result as Promise<unknown>) : result;
+  };
   return callbacks
     .getOrInsertComputed(caller, () => new WeakMap())
     .getOrInsertComputed(given as Callable, (callback) => new Proxy(callback, { apply }));
+}
+
+/** Settles like an instance's callback, or rejects when the instance dies, so that the fake can roll back. */
+function whileAlive(caller: Caller, pending: Promise<unknown>): Promise<unknown> {
+  // If the fake ignores the promise, its rejection is the instance's own.
+  const { promise, resolve, reject } = caller.enter(() => Promise.withResolvers());
+  const unlisten = whenFired([caller.killed], () => {
+    promise.catch(() => {});
+    reject(new CallerDied(`${caller.name} has crashed`));
+  });
+  void pending.then(resolve, reject).then(unlisten);
+  return promise;
 }

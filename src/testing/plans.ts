@@ -14,6 +14,10 @@ export interface Call {
   readonly name: string;
   /** From 1, across all instances. */
   readonly occurrence: number;
+  /** The workload call that made it, if any. */
+  readonly request?: number | undefined;
+  /** Its first argument, if that is a text. */
+  readonly statement?: string | undefined;
 }
 
 export interface Fault {
@@ -51,6 +55,15 @@ const sides: Record<StoreFaultKind, Partial<Record<CallType, readonly Side[]>>> 
   'lost-reply': { write: ['after'], outside: ['after'] },
   partition: { write: ['before'], read: ['before'], outside: ['after'] },
   deploy: { write: ['before'], outside: ['before'], timer: ['before'] },
+  'give-up': {},
+};
+
+/** It strikes at no call of an instance, but when another fault has cut a request off. */
+export const giveUp: Fault = {
+  kind: 'give-up',
+  call: { type: 'confirmation', name: 'repeat', occurrence: 1 },
+  side: 'before',
+  isVariant: false,
 };
 
 /** An item has five attempts by default, and a scheduled run three, so more faults could fail a sound program. */
@@ -79,10 +92,13 @@ export function phasesOf(clean: Plan, calls: readonly Call[], settings: Settings
   const others = targets.filter(({ kind }) => kind !== 'crash');
   const ofType = (type: CallType) => others.filter(({ call }) => call.type === type);
   const toStore = [...ofType('write'), ...ofType('read')];
-  // A crash before a write leaves the same data as one after the instance's previous call.
-  const isDistinct = ({ call, side }: Fault) => call.type !== 'write' || side === 'after';
+  // A crash before such a call leaves the same data as one after the instance's previous call.
+  const isDistinct = ({ call, side }: Fault) =>
+    (call.type !== 'write' && call.type !== 'outside') || side === 'after';
+  const later = crashes.filter((fault) => !isFirst(fault) && isDistinct(fault));
   return {
     firstCrashes: alone(crashes.filter(isFirst)),
+    outsideCrashes: alone(byNovelty(later.filter(({ call }) => call.type === 'outside'))),
     otherFaults: alone([
       ...ofType('confirmation'),
       ...[...ofType('outside'), ...ofType('timer')].filter(isFirst),
@@ -91,9 +107,23 @@ export function phasesOf(clean: Plan, calls: readonly Call[], settings: Settings
         .filter((fault) => fault.kind === 'partition' && isFirst(fault))
         .map((fault) => ({ ...fault, isVariant: true })),
     ]),
-    laterCrashes: alone(crashes.filter((fault) => !isFirst(fault) && isDistinct(fault))),
+    laterCrashes: alone(later.filter(({ call }) => call.type !== 'outside')),
     combination: () => combination(all, settings, random),
   };
+}
+
+/** A database's calls share one name. So the first request's come first, and then the first use of each other statement. */
+function byNovelty(faults: readonly Fault[]): Fault[] {
+  const uses = new Map<string, number>();
+  const ranked = faults
+    .toSorted((a, b) => (a.call.request ?? 0) - (b.call.request ?? 0))
+    .map((fault) => {
+      const { name, statement, request } = fault.call;
+      const key = `${name} ${statement}`;
+      uses.set(key, (uses.get(key) ?? 0) + 1);
+      return { fault, rank: request === 0 ? 0 : uses.get(key)! };
+    });
+  return ranked.sort((a, b) => a.rank - b.rank).map(({ fault }) => fault);
 }
 
 /** Has its own workload. A rare call is as likely a target as a frequent one. */

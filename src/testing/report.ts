@@ -12,11 +12,27 @@ const shownBefore = 12;
 const shownAfter = 25;
 const shrunkCallsMax = 3;
 
-/** Undefined if the run may have failed only because its polling was slowed down. */
-export async function failureOf(failed: Run, seed: number): Promise<Error | undefined> {
+const leakAdvice =
+  'Instances share their modules, so create all state, such as a limiter, pool or cache, inside start(), and reset your fakes in beforeRun()';
+
+/**
+ * Undefined if the run may have failed only because its polling was slowed down.
+ * @param first the seed's run without faults, if that has passed
+ */
+export async function failureOf(
+  failed: Run,
+  seed: number,
+  first: Run | undefined,
+): Promise<Error | undefined> {
   const { settings } = failed.stage;
   const plan = { ...(await shrink(failed)), slowsPolling: false };
   const traced = await new Run(settings, plan, true).play();
+  const again = first && (await new Run(settings, first.plan).play());
+  if (again?.finding !== undefined) {
+    const message = `state outside start() has outlived a run: the first run passed, but fails when it is repeated. ${leakAdvice}`;
+    return plainFailure(seed, message, failed.finding!.cause);
+  }
+  const namesOf = ({ stage }: Run) => stage.calls.map(({ name }) => name).join();
   const repeats = traced.finding?.rule === failed.finding!.rule;
   if (!repeats && failed.stage.hasSlowed) return undefined;
   const { finding, stage, busyQueues } = repeats ? traced : failed;
@@ -28,6 +44,9 @@ export async function failureOf(failed: Run, seed: number): Promise<Error | unde
   const { recurring } = stage.settling;
   const sections = [
     `seed ${seed} failed: ${message}`,
+    again !== undefined &&
+      namesOf(again) !== namesOf(first!) &&
+      `State outside start() made the first run differ when it was repeated, and may be the cause. ${leakAdvice}.`,
     !repeats &&
       'The same run passed when it was repeated. Does beforeRun() reset all state outside the store?',
     repeats && faults.length === 0 && 'It fails without any fault.',
@@ -54,6 +73,10 @@ export async function failureOf(failed: Run, seed: number): Promise<Error | unde
 /** A check of the confirmed calls has checked nothing if there are none. */
 export function nothingConfirmed(seed: number, cause: unknown): Error {
   const message = `no workload call was confirmed in any run. The first ended with ${brief(cause)}`;
+  return plainFailure(seed, message, cause);
+}
+
+function plainFailure(seed: number, message: string, cause: unknown): Error {
   const text = `seed ${seed} failed: ${message}`;
   const report: StoreFailureReport = { seed, rule: 'error', message, faults: [], text };
   return Object.assign(new SimulationFailure(report), { cause });

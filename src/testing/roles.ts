@@ -16,6 +16,8 @@ export interface TraceEntry {
 export interface Caller extends SimulatedProcess {
   readonly stage: Host;
   readonly killed: CancelSignal;
+  /** Whether it serves no request and runs no job. */
+  readonly isIdle: boolean;
   /** It never ends on a dead instance. */
   sleep(delayMs: number): Promise<void>;
   /** Takes the time of a request or reply. */
@@ -44,7 +46,7 @@ export interface Host extends ProcessHost {
   /** Starts an instance after a delay, and not during an outage. */
   launch(afterMs: number): void;
   /** Counts a call, and reaches the point before it. */
-  begin(caller: Caller, type: CallType, name: string, details?: string): Call;
+  begin(caller: Caller, type: CallType, name: string, details?: string, statement?: string): Call;
   /** Injects the fault that is planned for this point, and returns its kind. */
   reach(caller: Caller, call: Call, side: Side): StoreFaultKind | undefined;
   note(caller: Caller, text: string): void;

@@ -104,7 +104,7 @@ export class Run {
     const context = { app: instance.app, outcomes: [...this.clients.outcomes] };
     const list = () => busyQueuesOf(instance.store).catch(() => []);
     if (trace) this.busyQueues = (await this.#call('the store', 'error', instance, list)) ?? [];
-    const check = () => complaintOf(settings.check?.(context));
+    const check = async () => settings.check && complaintOf(await settings.check(context));
     const complaint = await this.#call('check()', 'check', instance, check);
     if (complaint !== undefined) findings.report('check', complaint);
   }

@@ -1,9 +1,10 @@
 /** The backend of a simulated instance. Its calls take time, and faults can strike before and after each. */
 import type { RangeRequest } from '../mvcc/request.ts';
 import { sleep } from '../ports/sleep.ts';
+import type { write } from '../primitives/keys.ts';
 import { messageKinds, type WireCall } from '../primitives/native/protocol.ts';
 import type { BackgroundRenewal } from '../store/backends/backend.ts';
-import { nameOfWire } from '../store/backends/key-layout.ts';
+import { nameOfWire, ownPrefix } from '../store/backends/key-layout.ts';
 import {
   type BackendRequest,
   callsOf,
@@ -95,6 +96,18 @@ function namesOf({ name, input }: BackendRequest): [CallType, name: string, oper
 
 function nameOf([operation, args]: WireCall): string {
   const { queue, step } = Object(args) as { queue?: unknown; step?: { name?: string } };
+  if (operation === 'write') return `store: ${callOfWrite(Object(args))}`;
   if (typeof queue !== 'string') return `store: ${operation}`;
   return `queue ${nameOfWire(queue)}: ${operation}${step?.name ? ` "${step.name}"` : ''}`;
+}
+
+/** Several of the application's calls share this operation. */
+function callOfWrite({ changes, unchanged, counters }: Parameters<typeof write.run>[1]): string {
+  const { puts = [], deletes = [], pushes = [] } = changes ?? {};
+  const key = puts[0] ?? '';
+  if (key.startsWith(`${ownPrefix}once/`)) return 'once';
+  if (key.startsWith(`${ownPrefix}schedule`)) return 'schedule';
+  if ((unchanged ?? counters) !== undefined) return 'transaction';
+  if (pushes.length > 0) return 'pushMany';
+  return puts.length > 0 ? 'put' : deletes.length > 0 ? 'delete' : 'write';
 }

@@ -6,6 +6,9 @@ import type { Clock } from '../ports/clock.ts';
 import type { Findings } from './findings.ts';
 import type { Settling } from './settling.ts';
 
+/** What a fake gets from a callback of an instance that has died, as a database sees its connection close. */
+export class CallerDied extends Error {}
+
 export interface ProcessHost {
   readonly clock: Clock;
   readonly random: SeededRandom;
@@ -54,6 +57,8 @@ export class SimulatedProcess implements VirtualProcess {
   }
 
   onUncaught(error: unknown): void {
+    // A fake need not expect that a listener's process dies.
+    if (error instanceof CallerDied) return;
     this.#findings.threw('error', `${this.name} did not handle an error`, error);
   }
 

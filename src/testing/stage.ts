@@ -2,7 +2,7 @@
 import { SeededRandom } from '../base/seeded-random.ts';
 import { nextTurn } from '../platform/process/next-turn.ts';
 import { brief } from '../platform/virtual/source-line.ts';
-import { virtualProcess } from '../platform/virtual/virtual-process.ts';
+import { currentRequest, virtualProcess } from '../platform/virtual/virtual-process.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { type Logger, silentLogger } from '../ports/logger.ts';
 import { ManualClock } from '../store/backends/memory/manual-clock.ts';
@@ -85,15 +85,23 @@ export class Stage implements Host {
     });
   }
 
-  begin(instance: Caller, type: CallType, name: string, details?: string): Call {
-    const call = { type, name, occurrence: (this.#occurrences.get(name) ?? 0) + 1 };
+  begin(
+    instance: Caller,
+    type: CallType,
+    name: string,
+    details?: string,
+    statement?: string,
+  ): Call {
+    const occurrence = (this.#occurrences.get(name) ?? 0) + 1;
+    const call = { type, name, occurrence, statement, request: currentRequest.getStore() };
     if (this.isChecking) return call;
     this.#occurrences.set(name, call.occurrence);
     this.calls.push(call);
     this.settling.noteCall(name);
     const text = details ? `${name}${details.startsWith('(') ? '' : ' '}${details}` : name;
     this.reach(instance, call, 'before', text);
-    if (!instance.killed.aborted) this.note(instance, text);
+    const isShown = this.trace !== undefined && (type !== 'timer' || !instance.isIdle);
+    if (isShown && !instance.killed.aborted) this.note(instance, text);
     if (type === 'write') this.#uploadSoon();
     return call;
   }
@@ -121,6 +129,17 @@ export class Stage implements Host {
     else if (call.type === 'outside') instance.disturb(0);
     else instance.cut(isVariant ? briefCutMs : cutMs);
     return kind;
+  }
+
+  /** Call it before a client repeats a request. Once one has given up, all do. */
+  givesUp(request: number): boolean {
+    const fault = this.#faults.find(({ kind }) => kind === 'give-up');
+    if (fault === undefined) return false;
+    const isFirst = !this.injected.includes(fault);
+    if (isFirst) this.injected.push(fault);
+    const text = `give-up instead of repeating workload call ${request}`;
+    this.note({ name: 'a client' }, text, isFirst ? fault.kind : undefined);
+    return true;
   }
 
   note({ name }: { readonly name: string }, text: string, fault?: StoreFaultKind): void {

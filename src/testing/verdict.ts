@@ -13,12 +13,12 @@ export function isBug(error: unknown): boolean {
   return /^(Reference|Assertion)Error$/.test(error.name) || hasCode(error, 'invalid-config');
 }
 
-/** Describes the failure, if any. A check that only asserts returns undefined, so that is a pass. */
-export async function complaintOf(returned: unknown): Promise<string | undefined> {
-  const verdict = await returned;
-  if (typeof verdict === 'string') return verdict || undefined;
-  // It may be `map()` instead of `every()`.
-  if (Array.isArray(verdict)) return (await Promise.all(verdict.map(complaintOf))).find(Boolean);
-  const hasFailed = Error.isError(verdict) || (verdict != null && !verdict);
-  return hasFailed ? `check() returned ${brief(verdict)}` : undefined;
+/** Describes the failure, if any. Only `true` passes, so that a forgotten `return` cannot hide a bug. */
+export function complaintOf(verdict: unknown): string | undefined {
+  if (verdict === true) return undefined;
+  if (typeof verdict === 'string' && verdict !== '') return verdict;
+  if (verdict === undefined)
+    return 'check() returned nothing: if it only asserts, end it with `return true`';
+  const advice = verdict === false || Error.isError(verdict) ? '' : ', and only true passes';
+  return `check() returned ${brief(verdict)}${advice}`;
 }

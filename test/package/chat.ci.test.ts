@@ -192,7 +192,7 @@ test('under simulateStore(), each answer is complete and paid once', () => {
       },
     });
     console.log('passed', Object.keys(faults).length, 'kinds');`);
-  expect(output).toContain('passed 5 kinds');
+  expect(output).toContain('passed 6 kinds');
 });
 
 test('an answer is right after a rolling deploy', async () => {

@@ -3,6 +3,7 @@
  * runner or a concurrent test, still gets the originals.
  */
 import nodeCrypto from 'node:crypto';
+import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
@@ -10,14 +11,11 @@ import { runInThisContext } from 'node:vm';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { watchRealIo } from './real-io.ts';
-import { type VirtualProcess, virtualProcess } from './virtual-process.ts';
+import { real, type Virtual, type VirtualProcess, virtualProcess } from './virtual-process.ts';
+import { nodeRandom, webRandom } from './virtual-random.ts';
 import { type DelayOptions, delay, timeoutSignal, VirtualTimer } from './virtual-timers.ts';
 
 type Callback = (...args: unknown[]) => unknown;
-/** It may return `real`, which calls the original. */
-type Virtual = (owner: VirtualProcess, ...args: never[]) => unknown;
-
-const real = Symbol('real');
 
 const timer =
   (repeats: boolean) =>
@@ -46,24 +44,6 @@ const promisedTimers: Record<string, Virtual> = {
 };
 
 const nowMs = ({ clock }: VirtualProcess): number => Math.floor(clock.wallMs());
-
-function getRandomValues<View extends ArrayBufferView>({ random }: VirtualProcess, view: View) {
-  const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
-  for (let at = 0; at < bytes.length; at++) bytes[at] = random.uint32();
-  return view;
-}
-
-function randomUUID({ random }: VirtualProcess): string {
-  return 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replaceAll(/[xy]/g, (digit) =>
-    (digit === 'x' ? random.below(16) : 8 + random.below(4)).toString(16),
-  );
-}
-
-function randomInt({ random }: VirtualProcess, ...args: unknown[]) {
-  const [min, max] = (args.length === 1 ? [0, ...args] : args) as [number, number];
-  const isPlain = args.length <= 2 && [min, max].every(Number.isSafeInteger) && min < max;
-  return isPlain ? min + Math.floor(random.fraction() * (max - min)) : real;
-}
 
 function hrtime({ clock }: VirtualProcess, [seconds, nanoseconds] = [0, 0]): number[] {
   const elapsedMs = clock.monotonicMs() - seconds * 1e3 - nanoseconds / 1e6;
@@ -104,16 +84,8 @@ function replacements(): [object, Record<string, Virtual>][] {
     [globalThis.Temporal?.Now ?? {}, temporalNow()],
     [process.hrtime, { bigint: ({ clock }) => BigInt(Math.round(clock.monotonicMs() * 1e6)) }],
     [Math, { random: ({ random }) => random.fraction() }],
-    [crypto, { randomUUID, getRandomValues }],
-    [
-      nodeCrypto,
-      {
-        randomUUID,
-        randomInt,
-        randomBytes: (owner, size: number, callback) =>
-          callback ? real : getRandomValues(owner, Buffer.alloc(size)),
-      },
-    ],
+    [crypto, webRandom],
+    [nodeCrypto, nodeRandom],
     [process, { hrtime, uptime: ({ clock }) => clock.monotonicMs() / 1e3 }],
     // Jest gives a test a copy of `process`, on which Node emits nothing.
     [runInThisContext('process'), { emit: uncaught }],
@@ -137,6 +109,11 @@ const computed: ProxyHandler<Callback> = {
     owner.computations.push(Promise.allSettled([result]));
     return delay(owner, 1, result);
   },
+};
+
+/** Opening a file is real I/O, so one that is open is a logger's, as pino's standard output is. */
+const logged: ProxyHandler<Callback> = {
+  apply: (original, self, args) => virtualProcess.exit(() => Reflect.apply(original, self, args)),
 };
 
 function dispatching(virtual: Virtual): ProxyHandler<Callback> {
@@ -186,6 +163,7 @@ export function virtualGlobals(): Cancel {
     );
     const { subtle = {} } = crypto;
     for (const name in subtle) undo.push(replace(subtle, name, computed));
+    for (const name of ['write', 'writev', 'fsync']) undo.push(replace(fs, name, logged));
     undo.push(replace(globalThis, 'Date', virtualDate), watchRealIo());
     undo.push(define(Date.prototype, 'constructor', Date));
     syncBuiltinESMExports();

@@ -19,3 +19,11 @@ export interface VirtualProcess {
 }
 
 export const virtualProcess: AsyncLocalStorage<VirtualProcess> = new AsyncLocalStorage();
+
+/** The number of the workload call that the code serves. */
+export const currentRequest: AsyncLocalStorage<number> = new AsyncLocalStorage();
+
+export const real: unique symbol = Symbol('real');
+
+/** Stands in for a global function within a virtual process. It may return `real`, which calls the original. */
+export type Virtual = (owner: VirtualProcess, ...args: never[]) => unknown;

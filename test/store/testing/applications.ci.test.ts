@@ -69,6 +69,7 @@ it('the shop', async () => {
         expect(confirmed(outcomes).length).toBeLessThanOrEqual(4);
         for (const id of confirmed(outcomes))
           expect([ledger.count(id), await store.get(`shipments/${id}`)]).toEqual([1, 'paid']);
+        return true;
       },
     }),
   );
@@ -207,6 +208,7 @@ it.each([...inManual.keys()])('the recipe %s', async (name) => {
       },
       async check({ app, outcomes }) {
         for (const id of confirmed(outcomes)) expect(await isDone(id, app.api), id).toBe(true);
+        return true;
       },
     }),
   );
@@ -277,6 +279,7 @@ it('child workflows, output, once(), a leader, limits and caches', () =>
           const { chunks } = await app.parents.outputSoFar(id);
           expect([ledger.count(id), chunks.map(({ value }) => value)]).toEqual([1, [id]]);
         }
+        return true;
       },
     }),
   ));

@@ -54,7 +54,9 @@ describe('a failure', () => {
 
   it("shows the line of a machine's command", async () => {
     const { text } = await reportOf(simulateStore({ ...command(false), calls: 1 }));
-    expect(text).toMatch(/store: write test.*planted-bugs.ts:\d+.*\n>.* crash after store: write/);
+    expect(text).toMatch(
+      /store: transaction test.*planted-bugs.ts:\d+.*\n>.* crash after store: transaction/,
+    );
   });
 
   it('says when a fake was not reset', async () => {
@@ -88,7 +90,8 @@ describe('a failure', () => {
     ['error', 'start() threw', { start: fail }],
     ['check', 'returned 0', { check: () => 0 }],
     ['check', 'returned Error: lost', { check: () => new Error('lost') }],
-    ['check', 'returned false', { check: () => [true, Promise.resolve(false)] }],
+    ['check', 'only true passes', { check: () => [{ id: 'charged twice' }] }],
+    ['check', 'end it with `return true`', { check: () => {} }],
     [
       'error',
       'workload() threw: TypeError',
@@ -222,6 +225,7 @@ describe('time and randomness', () => {
       },
       check({ app }) {
         if (app === 5) alive = queryObjects(Marker, { format: 'count' });
+        return true;
       },
     });
     expect(alive).toBeGreaterThan(0);
@@ -252,6 +256,7 @@ describe('a crash', () => {
         expect(outcomes.map(({ state }) => state)).toEqual(states);
         expect(new Set(attempts.map(([instance]) => instance)).size).toBe(attempts.length);
         expect(new Set(attempts.map(([, value]) => value)).size).toBe(1);
+        return true;
       },
     });
     expect(outcomes.unknown).toBeGreaterThan(0);
@@ -288,10 +293,11 @@ it.each([new Refusal('sold-out', 'no seats'), new TypeError('seats must be a num
     await simulate({
       calls: 2,
       workload: ({ call }) => call > 0 || Promise.reject(error),
-      check: ({ outcomes }) =>
-        expect(outcomes.filter(({ call }) => call === 0)).toEqual([
-          { call: 0, state: 'rejected', error },
-        ]),
+      check({ outcomes }) {
+        const rejected = { call: 0, state: 'rejected', error };
+        expect(outcomes.filter(({ call }) => call === 0)).toEqual([rejected]);
+        return true;
+      },
     });
   },
 );
@@ -317,7 +323,7 @@ it.each([
       return store.workflow('runs');
     },
     workload: ({ app }) => app.push(null, { id: 'a' }),
-    check: async ({ app }) => expect(await app.get('a')).toMatchObject({ state }),
+    check: async ({ app }) => (await app.get('a'))?.state === state,
   });
 });
 
