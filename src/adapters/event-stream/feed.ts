@@ -1,4 +1,5 @@
 /** Turns an output or a live query into the status and the text of an event stream. */
+import { isUint8Array } from 'node:util/types';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { type Streamable, streamable } from '../../store/runtime/streamable.ts';
@@ -112,8 +113,12 @@ export class Feed {
 
   /** JSON has no line breaks, so no text can begin another field or event. */
   #textOf(event: unknown): string {
-    const data = `data: ${checkedJsonText(event ?? null)}\n\n`;
-    return this.#source.reopen === undefined ? data : `id: ${Object(event).cursor}\n${data}`;
+    if (this.#source.reopen === undefined) return `data: ${checkedJsonText(event ?? null)}\n\n`;
+    const { cursor, value } = Object(event);
+    const sent = isUint8Array(value)
+      ? { ...Object(event), value: Buffer.from(value).toString('base64'), encoding: 'base64' }
+      : event;
+    return `id: ${cursor}\ndata: ${checkedJsonText(sent)}\n\n`;
   }
 
   #report(err: unknown): 500 {

@@ -11,8 +11,9 @@ export interface Output<Given = unknown> {
   /**
    * Adds a chunk. It resolves once the chunk is buffered, and waits only if the buffer is full. If the store
    * refuses the chunk later, the attempt fails, and further calls reject.
-   * @throws QuorateError `output-too-large`, `no-space`, `native-store-required`, `aborted` once the attempt
-   *   has ended, or the reason of its signal
+   * @throws QuorateError `request-too-large` or the format's rejection, after which the attempt may go on;
+   *   `output-too-large`, `no-space`, `native-store-required`, `aborted` once the attempt has ended, or the
+   *   reason of its signal
    */
   write(value: Given): Promise<void>;
 }

@@ -150,9 +150,15 @@ export class OutputBuffer {
   async #sendDue(): Promise<void> {
     this.#isSending = true;
     while (this.#done < this.#due) {
+      const { requestBytesMax } = this.#host.context.core.executor.cluster;
+      const sizeMax = Math.min(bufferSizeMax, requestBytesMax / 4);
       let [count, size] = [0, 0];
-      while (count < this.#entries.length && size < bufferSizeMax)
-        size += sizeOf(this.#entries[count++]!);
+      for (const entry of this.#entries) {
+        // A large chunk may fit in a request only by itself.
+        if (count > 0 && (size >= sizeMax || sizeOf(entry) > sizeMax)) break;
+        size += sizeOf(entry);
+        count++;
+      }
       await this.#send(this.#entries.slice(0, count));
       this.#entries.splice(0, count);
       this.#size -= size;

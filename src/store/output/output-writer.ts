@@ -1,5 +1,6 @@
 /** The `output` of one attempt of a handler or step, and the writers of one claim. */
 import { QuorateError } from '../../base/errors.ts';
+import { tooLarge } from '../../primitives/native/protocol.ts';
 import { handlerWriter } from '../../primitives/output/output-log.ts';
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { groupPath, type StepRef } from '../../primitives/workflow/step-record.ts';
@@ -23,6 +24,8 @@ interface Caller {
 }
 
 const resolved = Promise.resolve();
+/** What the request for a chunk holds besides it, generously. */
+const envelopeBytes = 4096;
 
 /** Callers need not await a write, because a refusal also fails the attempt. */
 function handled(write: Promise<void>): Promise<void> {
@@ -30,7 +33,7 @@ function handled(write: Promise<void>): Promise<void> {
   return write;
 }
 
-/** A write whose value the format may reject. Its caller can catch that and go on, but not miss it. */
+/** A write whose value may be invalid or too large. Its caller can catch that and go on, but not miss it. */
 class CheckedWrite extends Promise<void> {
   static override readonly [Symbol.species] = Promise;
   isObserved = false;
@@ -79,7 +82,7 @@ export class OutputWriter implements Source {
   #half = '';
   /** Keeps chunks in order if their format is asynchronous. It never rejects. */
   #encoding: Promise<unknown> | undefined;
-  /** The writes that the format has rejected. One that nobody has observed fails the attempt. */
+  /** The writes whose value was rejected. One that nobody has observed fails the attempt. */
   readonly #invalid: { readonly write: CheckedWrite; readonly error: unknown }[] = [];
 
   constructor(host: OutputHost, call?: Caller) {
@@ -104,10 +107,15 @@ export class OutputWriter implements Source {
     if (this.#state !== 'open' || this.#isGivenUp || !host.undecided)
       return handled(Promise.reject(this.#late()));
     let encoded: Uint8Array | Promise<Uint8Array>;
+    const half = this.#half;
     try {
       const chunk = outputFormat === text ? this.#wholeCharacters(value) : value;
       encoded = encodeForCall(outputFormat, chunk, core.executor.cluster);
+      encoded = ArrayBuffer.isView(encoded)
+        ? this.#fitting(encoded)
+        : encoded.then((bytes) => this.#fitting(bytes));
     } catch (error) {
+      this.#half = half;
       const write = new CheckedWrite(Promise.reject(error));
       this.#addInvalid(write, error);
       return write;
@@ -122,6 +130,13 @@ export class OutputWriter implements Source {
       return earlier;
     });
     return write;
+  }
+
+  /** @throws QuorateError `request-too-large` */
+  #fitting(chunk: Uint8Array): Uint8Array {
+    const bytesMax = this.#host.context.core.executor.cluster.requestBytesMax - envelopeBytes;
+    if (chunk.length > bytesMax) throw tooLarge(chunk.length, bytesMax);
+    return chunk;
   }
 
   #addInvalid(write: CheckedWrite, error: unknown): void {

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { eventStream, json, machine, memoryStore, type Output } from '../../../src/store.ts';
+import { bytes, eventStream, json, machine, memoryStore, type Output } from '../../../src/store.ts';
 import { until } from '../../processes/waiting.ts';
 
 type Open = () => AsyncIterable<unknown>;
@@ -205,4 +205,13 @@ it('names a wrong argument', async () => {
   );
   await expect(eventStream(t.open(), Object(undefined))).rejects.toThrow('`headers`');
   await expect(eventStream(t.open(), request, Object(undefined))).rejects.toThrow("Node's");
+});
+
+it('sends a chunk of bytes in base64', async () => {
+  const { store } = await rig();
+  const queue = store.queue('raw', json(), { output: bytes });
+  void queue.work((_, { output }) => output.write(Uint8Array.of(0, 255, 10)));
+  const id = await queue.push(null);
+  const events = await Array.fromAsync(eventsOf(await asResponse(() => queue.output(id))));
+  expect(events).toMatchObject([{ value: 'AP8K', encoding: 'base64' }, { state: 'completed' }]);
 });

@@ -247,6 +247,24 @@ it('fails the attempt with a chunk that exceeds a request', async () => {
   expect((await t.remote.get('a'))!.code).toBe('request-too-large');
 });
 
+const slowBytes = { ...bytes, encode: async (value: Uint8Array) => value };
+it.each([bytes, slowBytes])(
+  'goes on after a caught chunk that exceeds a request',
+  async (output) => {
+    const t = rig('native', { attempts: 1, output });
+    await t.queue.push(0, { id: 'a' });
+    const sizes = [1, 200_000, 6 * 2 ** 20 - 4096];
+    void t.queue.work(async (_, { output }) => {
+      for (const mebibytes of [7, 40])
+        await rejects(output.write(new Uint8Array(mebibytes * 2 ** 20)), 'request-too-large');
+      for (const size of sizes) void output.write(new Uint8Array(size));
+    });
+    await t.pass(0);
+    const { chunks, state } = await t.queue.outputSoFar('a');
+    expect([chunks.map(({ value }) => Object(value).length), state]).toEqual([sizes, 'completed']);
+  },
+);
+
 it('sends a first chunk at once, and the later ones of all jobs together', async () => {
   const t = rig();
   Object.assign(t.store.core.client.backend, { hasManualClock: false });
