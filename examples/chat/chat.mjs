@@ -45,6 +45,8 @@ async function speak(model, messages, { output, signal }) {
     if (part.type === 'text-delta') await output.write({ text: part.text });
   }
   signal.throwIfAborted();
+  const reason = await reply.finishReason;
+  if (reason === 'error' || reason === 'other') throw new Error('the provider cut the answer off');
   const calls = (await reply.toolCalls).filter(({ invalid }) => !invalid);
   return { said: await reply.responseMessages, calls };
 }
@@ -79,6 +81,7 @@ export async function chat(store, model) {
     await credits.commands.settle({ id, price: chunks.filter(({ value }) => value.text).length });
   }
   async function answer(prompt, run) {
+    await run.step('show', ({ output }) => output.write({ question: prompt }));
     const messages = [{ role: 'user', content: prompt }];
     for (let turn = 0; turn < turnsMax; turn++) {
       const { said, calls } = await run.step('speak', (step) => speak(model, messages, step));

@@ -59,7 +59,12 @@ test('an answer resumes after a reload and a retry, and is paid once', async () 
   await finish(page);
   expect(await repeat()).toBe(202);
   await page.reload();
-  await shows(page, { status: 'completed', answer: upTo(20), credits: '980' });
+  await shows(page, {
+    status: 'completed',
+    question: 'Count to 20',
+    answer: upTo(20),
+    credits: '980',
+  });
   expect((await fetch(url)).status, "another user's request").toBe(404);
 });
 
@@ -79,8 +84,20 @@ test('parallel questions cannot overdraw the credits, and wrong ones cost nothin
   expect([await put('empty', ' '), await put('long', 'x'.repeat(20_000))]).toEqual([400, 413]);
   const statuses = await Promise.all([1, 2, 3, 4, 5, 6].map((key) => put(key)));
   expect(statuses.sort()).toEqual([202, 202, 202, 202, 202, 402]);
+  await page.getByLabel('Prompt').fill('Count to 20');
+  await click(page, 'Ask');
+  const error = 'You have too few credits.';
+  await shows(page, { error });
   app.order('go');
-  await shows(page, { credits: '900' });
+  await shows(page, { credits: '900', error });
+});
+
+test('a double click asks once', async () => {
+  const page = await pages.open(app.url);
+  await page.getByLabel('Prompt').fill('Count to 20');
+  await page.getByRole('button', { name: 'Ask' }).dblclick();
+  await shows(page, { answer: `${upTo(10)} `, credits: '800' });
+  await finish(page);
 });
 
 test.each([
@@ -133,6 +150,35 @@ test('on memoryStore(), a failed answer is free, and a client that leaves frees 
     server.close();
     await store.close();`);
   expect(output).toContain('got /failed/\ngot /data: 1000/');
+});
+
+test('on memoryStore(), an answer that the provider cuts off fails, and is free', () => {
+  const output = app.runScript(`
+    import { memoryStore } from 'quorate/store';
+    import { chat } from './chat.mjs';
+    import { mockModel } from './original-model.mjs';
+
+    const store = memoryStore();
+    const model = mockModel({ delayMs: null });
+    const { doStream } = model;
+    const transform = (part, stream) => void (part.type === 'finish' || stream.enqueue(part));
+    model.doStream = async (call) => ({ stream: (await doStream(call)).stream.pipeThrough(new TransformStream({ transform })) });
+    const app = await chat(store, model);
+    const headers = { cookie: 'user=ada' };
+    await app.request('/answers/a', { method: 'PUT', body: 'Count to 3', headers });
+    let item;
+    while (!['failed', 'completed'].includes(item?.state)) {
+      await store.advance(1_000);
+      item = await store.queue('answers').get('ada:a');
+    }
+    await store.advance(1_000);
+    for await (const part of (await app.request('/credits', { headers })).body.pipeThrough(new TextDecoderStream()))
+      if (part.startsWith('data')) {
+        console.log(item.state, item.error, part);
+        break;
+      }
+    await store.close();`);
+  expect(output).toMatch(/failed .*cut the answer off.* data: 1000/);
 });
 
 test('on memoryStore(), a question and a Stop are flushed, and a purged question is free', () => {
@@ -217,6 +263,8 @@ test('an answer is right after kill -9 of its producer, and a 502', async () => 
   const { badGateways } = app;
   await app.producer.end('SIGKILL');
   await until('the page to get a 502', () => app.badGateways > badGateways + 3);
+  await page.getByText('The connection is lost').waitFor();
   app.target = another();
   await finish(page);
+  await page.getByText('The connection is lost').waitFor({ state: 'hidden' });
 });
