@@ -19,7 +19,7 @@ async function withoutWorker() {
       once.abort();
       throw new PermanentError('bad');
     },
-    { signal: once.signal },
+    { signal: once.signal, drainMs: 1_000 },
   );
   await t.pass(10);
   const calls = async () => {
