@@ -46,7 +46,7 @@ async function speak(model, messages, { output, signal }) {
   }
   signal.throwIfAborted();
   const reason = await reply.finishReason;
-  if (reason === 'error' || reason === 'other') throw new Error('the provider cut the answer off');
+  if (!['stop', 'tool-calls'].includes(reason)) throw new Error(`the answer is cut off: ${reason}`);
   const calls = (await reply.toolCalls).filter(({ invalid }) => !invalid);
   return { said: await reply.responseMessages, calls };
 }

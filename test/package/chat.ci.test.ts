@@ -178,7 +178,7 @@ test('on memoryStore(), an answer that the provider cuts off fails, and is free'
         break;
       }
     await store.close();`);
-  expect(output).toMatch(/failed .*cut the answer off.* data: 1000/);
+  expect(output).toMatch(/failed .*answer is cut off.* data: 1000/);
 });
 
 test('on memoryStore(), a question and a Stop are flushed, and a purged question is free', () => {
