@@ -8,6 +8,7 @@
  */
 import { Subset } from '../records/sorted-set.ts';
 import type { BatchRequest, RetryPolicy } from './lifecycle.ts';
+import { oldestAgeMs } from './oldest-age.ts';
 import { slotsOf } from './order-indexes.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
@@ -30,18 +31,20 @@ export function batchDelayMs(
 ): number {
   if (first.isSuspect || isFull(layout, first, Math.min(size, batchSizeMax(first, policy))))
     return 0;
-  // An item of a lower priority may have waited longer. One with a group or tenant may be held by its limits.
-  const oldest = layout.at('waiting', layout.entries('waiting', 1)[0]!);
-  const isFree = oldest && (oldest.group ?? oldest.tenant ?? oldest.heldFor) === undefined;
-  const sinceMs = isFree && !oldest.isSetAside ? oldest.sinceMs : first.sinceMs;
-  return Math.max(0, sinceMs + waitMs - layout.view.nowMs);
+  const leftMs = first.sinceMs + waitMs - layout.view.nowMs;
+  if (leftMs <= 0) return 0;
+  // An item with a lower priority or a later turn may have waited longer.
+  const ageMs = oldestAgeMs(layout, ({ heldFor, isSetAside }) => !heldFor && !isSetAside);
+  return Math.max(0, Math.min(leftMs, waitMs - ageMs));
 }
 
 /** Whether `size` items are due, or waiting is pointless because the limits admit no more than those that are. */
 export function isFull(layout: RecordLayout, first: RecordItem, size: number): boolean {
   const { state, view, order } = layout;
   const { counts, settings, starts, awaitingBackup = 0, withSteps = 0 } = state;
-  const due = counts.waiting - awaitingBackup - withSteps;
+  const held = awaitingBackup + withSteps + (state.tenancy?.heldItems ?? 0);
+  // An item can be held for two reasons.
+  const due = Math.max(1, counts.waiting - held);
   const { concurrency = Number.POSITIVE_INFINITY, rateLimit, groupConcurrency } = settings;
   if (due >= size || counts.running + due >= concurrency) return true;
   if (rateLimit && due >= rateLimit.points) return true;

@@ -14,15 +14,19 @@ import type { GroupRef } from './start-order.ts';
 /** How many entries of each index are read. */
 const sampled = 64;
 
-export function oldestAgeMs(layout: RecordLayout): number {
+/** @param counts leaves out further items */
+export function oldestAgeMs(layout: RecordLayout, counts?: (item: RecordItem) => boolean): number {
   const { view, state } = layout;
+  const freeMsOf = (item: RecordItem | undefined): number =>
+    item === undefined || counts?.(item) === false ? Infinity : freeSinceMs(layout, item);
   const mayHold =
+    counts !== undefined ||
     state.tenancy !== undefined ||
     (state.settings.groupConcurrency === 1 && state.counts.delayed > 0);
   let oldestMs = view.nowMs;
   for (const entry of layout.entries('waiting', mayHold ? sampled : 1)) {
     const sinceMs = leadingNumber(entry);
-    const freeMs = mayHold ? freeSinceMs(layout, layout.at('waiting', entry)) : sinceMs;
+    const freeMs = mayHold ? freeMsOf(layout.at('waiting', entry)) : sinceMs;
     oldestMs = Math.min(oldestMs, freeMs);
     // Every later item is younger.
     if (oldestMs <= sinceMs) return view.nowMs - oldestMs;
@@ -30,15 +34,14 @@ export function oldestAgeMs(layout: RecordLayout): number {
   }
   if (state.counts.waiting === 0) return 0;
   for (const id of nextInLine(layout)) {
-    oldestMs = Math.min(oldestMs, freeSinceMs(layout, layout.unfinished(id)));
+    oldestMs = Math.min(oldestMs, freeMsOf(layout.unfinished(id)));
     if (view.isOverBudget && oldestMs < view.nowMs) break;
   }
   return view.nowMs - oldestMs;
 }
 
 /** Infinity for a held item. A limit lets go for moments, so the time before that does not count either. */
-function freeSinceMs({ order, state }: RecordLayout, item: RecordItem | undefined): number {
-  if (item === undefined) return Infinity;
+function freeSinceMs({ order, state }: RecordLayout, item: RecordItem): number {
   const { group, tenant, sinceMs, sequence } = item;
   const backsOff = (ref: GroupRef): boolean => (order.group(ref)?.retrying ?? 0) > 0;
   if (group !== undefined && state.settings.groupConcurrency === 1) {

@@ -112,6 +112,8 @@ interface Tenancy {
   count: number;
   held: number;
   suspects: number;
+  /** The waiting items of the held tenants. */
+  heldItems: number;
   /** The turn that the items without a tenant take together. */
   turn: number;
 }

@@ -82,7 +82,7 @@ export class TenantOrder {
     const { key } = this.#select(name);
     const known = records.edit<TenantState | undefined>(key);
     if (known !== undefined) return known;
-    queue.tenancy ??= { count: 0, held: 0, suspects: 0, turn: queue.sequence };
+    queue.tenancy ??= { count: 0, held: 0, suspects: 0, heldItems: 0, turn: queue.sequence };
     queue.tenancy.count++;
     return records.set(key, newTenant(++queue.sequence));
   }
@@ -173,8 +173,11 @@ export class TenantOrder {
     const isIdle = waiting === 0 && tenant.pausedUntilMs === undefined;
     const hold = isIdle ? undefined : holdOf(tenant, limits, nowMs, Math.min(tenant.suspects, 1));
     if (tenant.hold !== undefined && tenant.hold !== 'pause') tenant.limitedMs = nowMs;
-    queue.tenancy!.held += Number(hold !== undefined) - Number(tenant.hold !== undefined);
+    const tenancy = queue.tenancy!;
+    tenancy.held += Number(hold !== undefined) - Number(tenant.hold !== undefined);
+    tenancy.heldItems += (hold ? waiting : 0) - (tenant.heldItems ?? 0);
     tenant.hold = hold?.by;
+    tenant.heldItems = hold && waiting;
     const suspectsHold = tenant.suspects > 0 ? holdOf(tenant, limits, nowMs) : hold;
     const turns = waiting > 0 && hold === undefined ? this.#turnsOf(queue, name, tenant) : [];
     if (tenant.suspects > 0 && suspectsHold === undefined)

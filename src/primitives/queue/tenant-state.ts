@@ -35,6 +35,7 @@ export interface TenantState extends IndexRoot {
   purgingUntilMs?: number | undefined;
   /** As of its latest refresh. */
   hold?: Hold | undefined;
+  heldItems?: number | undefined;
   /** When a limit, and when a pause, last held it. */
   limitedMs?: number;
   resumedMs?: number;

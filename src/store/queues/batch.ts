@@ -17,7 +17,7 @@ export type BatchHandler = (items: BatchItem<unknown>[], run: BatchRun) => unkno
 interface Member {
   readonly item: BatchItem<unknown>;
   readonly outcome: PromiseWithResolvers<void>;
-  failure?: { readonly error: unknown };
+  failure?: { readonly error: unknown; readonly isShared?: boolean };
 }
 
 export class Batch {
@@ -77,6 +77,11 @@ export class Batch {
     this.#work.succeeded(this.#attempts[0]!.context.core.work);
   }
 
+  /** Whether the attempt has failed only because the handler threw for several items. */
+  shares(attempt: ItemAttempt): boolean {
+    return this.#members.get(attempt)?.failure?.isShared === true;
+  }
+
   #join(attempt: ItemAttempt, value: unknown, run: ItemRun): Promise<void> {
     const { id, name, tenant, group, writes } = run;
     const fail = (error: unknown): void => {
@@ -117,15 +122,16 @@ export class Batch {
       if (signal.voidedBy() !== undefined) throw signal.reason;
       this.#hasReturned = true;
     } catch (error) {
-      thrown = { error };
+      thrown = { error, isShared: items.length > 1 };
     }
     signal.end();
     this.#ended.fire(undefined);
-    for (const [attempt, { outcome, failure = thrown }] of this.#members) {
+    for (const [attempt, member] of this.#members) {
       attempt.signal.hasPushedSince ||= signal.hasPushedSince;
+      if (thrown !== undefined) member.failure ??= thrown;
       // The batch's own signal has decided whether its return counts.
-      if (failure === undefined) outcome.resolve(attempt.signal.finish());
-      else outcome.reject(failure.error);
+      if (member.failure === undefined) member.outcome.resolve(attempt.signal.finish());
+      else member.outcome.reject(member.failure.error);
     }
   }
 }

@@ -18,9 +18,12 @@ export interface Failed {
   readonly steps: StepRunner | undefined;
   /** The handler could not catch it. */
   readonly isFatal: boolean;
+  /** A batch of several items threw it, so it may be the fault of another. */
+  readonly isShared?: boolean | undefined;
 }
 
-function skipsAttempts({ err, steps, isFatal }: Failed): boolean {
+function skipsAttempts({ err, steps, isFatal, isShared }: Failed): boolean {
+  if (isShared) return false;
   if (isFatal && (hasCode(err, 'workflow-mismatch') || isMistake(err))) return true;
   return isRecordedFailure(steps, err) || isPermanent(err) || hasCode(err, 'step-limit');
 }

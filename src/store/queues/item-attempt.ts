@@ -64,7 +64,13 @@ export class ItemAttempt implements TimedAttempt {
   longFromMs = 0;
   progressMs = 0;
   /** Set if the handler is that of a batch, which then decides when it is stuck. */
-  batch: { aborted(attempt: ItemAttempt): void; reported(): void } | undefined;
+  batch:
+    | {
+        aborted(attempt: ItemAttempt): void;
+        reported(): void;
+        shares(attempt: ItemAttempt): boolean;
+      }
+    | undefined;
   readonly #owner: AttemptOwner<ItemAttempt>;
   readonly details: GrantDetails;
   readonly #span: OpenSpan | undefined;
@@ -452,7 +458,8 @@ export class ItemAttempt implements TimedAttempt {
 
   async #fail(err: unknown): Promise<unknown> {
     if (this.#isFatal && err instanceof MissingPatch) return this.#owner.oldCode.putBack(this, err);
-    const failed = { err, steps: this.steps, isFatal: this.#isFatal };
+    const isShared = this.batch?.shares(this);
+    const failed = { err, steps: this.steps, isFatal: this.#isFatal, isShared };
     this.#span?.fail(err);
     if (this.output !== undefined) await this.output.flush();
     await reportFailure(this, failed);

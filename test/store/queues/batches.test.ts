@@ -52,6 +52,47 @@ describe('a batch starts', () => {
     expect(t.batches).toEqual([[1_000, ['urgent', 'old']]]);
   });
 
+  it('when its oldest item has waited, although a later one has an earlier turn', async () => {
+    const t = batching({ waitMs: 1_000 }, { tenants: {} });
+    await t.queue.tenant('b').set({ concurrency: 5 });
+    await t.queue.push('old', { tenant: 'a' });
+    await t.pass(900);
+    await t.queue.push('new', { tenant: 'b' });
+    await t.pass(5_000);
+    expect(t.batches).toEqual([[1_000, ['new', 'old']]]);
+  });
+
+  it("no sooner for a paused tenant's backlog, which starts once it is resumed", async () => {
+    const t = batching({ size: 3, waitMs: 1_000 }, { tenants: {} });
+    await t.queue.tenant('paused').pause();
+    await t.queue.pushMany(items(90).map((item) => ({ ...item, tenant: 'paused' })));
+    await t.pass(5_000);
+    for (const value of 'abcd') {
+      await t.queue.push(value, { tenant: value });
+      await t.pass(100);
+    }
+    await t.pass(2_600);
+    expect(t.batches).toEqual([
+      [5_200, [...'abc']],
+      [6_300, ['d']],
+    ]);
+    await t.queue.tenant('paused').resume();
+    await t.pass(10);
+    expect(t.sizes().slice(2)).toEqual(Array(30).fill(3));
+  });
+
+  it("within each tenant's rate, with one start per item, and stops beside held items", async () => {
+    const stop = new AbortController();
+    const tenants = { rateLimit: { points: 4, perMs: 1_000 } };
+    const t = batching({ size: 10, waitMs: 60_000, signal: stop.signal }, { tenants });
+    await t.queue.pushMany(numbers(40).map((at) => ({ value: at, tenant: `t${at % 2}` })));
+    await t.pass(2_500);
+    stop.abort();
+    await t.within(10, t.working);
+    expect(t.batches).toEqual([0, 1, 2].map((at) => [at * 1_000, numbers(24).splice(at * 8, 8)]));
+    expect(await t.queue.counts()).toMatchObject({ waiting: 16, completed: 24 });
+  });
+
   it.each<[string, QueueOptions, object, number[]]>([
     ['concurrency', { concurrency: 2 }, {}, [2, 2]],
     ['rateLimit', { rateLimit: { points: 2, perMs: 100 } }, {}, [2, 2]],
@@ -124,6 +165,16 @@ it.each([2, 3, 5, 9])('with %i attempts, a bad item dead-letters no other', asyn
   expect([sizes.length, sizes[0], sizes.at(-1)]).toEqual([attempts, 40, 1]);
   for (const [at, size] of sizes.entries())
     if (at > 0) expect(size).toBeLessThanOrEqual(Math.max(1, sizes[at - 1]! / 2));
+});
+
+it('a thrown PermanentError dead-letters only an item that was alone', async () => {
+  const t = batching({ size: 4, waitMs: 10 }, { attempts: 9 }, (given) => {
+    if (given.some(({ value }) => value === 0)) throw new PermanentError('bad row');
+  });
+  await t.queue.pushMany(items(4));
+  await t.pass(600_000);
+  expect(await all(t.queue.failed())).toMatchObject([{ value: 0, attempts: 3 }]);
+  expect(await t.queue.counts()).toMatchObject({ completed: 3, failed: 1 });
 });
 
 it('with one attempt, batches are whole, and nothing repeats', async () => {
