@@ -82,7 +82,8 @@ export interface Grant {
 
 export interface GrantDetails extends Readonly<Traits> {
   readonly cuts?: number | undefined;
-  readonly group?: ByteString | undefined;
+  /** The worker sets null if it is unknown. */
+  readonly group?: ByteString | null | undefined;
   /** See `RecordItem`. */
   readonly formerId?: ByteString | undefined;
   readonly isChecked?: true | undefined;

@@ -96,6 +96,8 @@ export interface Claimed extends Outlook {
   wanted?: BackupMark;
   /** Without grants: how much longer the batch waits to fill. */
   batchDelayMs?: number;
+  /** Record layout, with grants. A member of release 0.9 leaves their groups out. */
+  hasGroups?: true;
 }
 
 /** A claim takes one item of any size, or several up to this size. */
@@ -215,7 +217,8 @@ export const claimItems = rule({
         },
       };
     });
-    return { ...claimed, grants, cancelled: layout.state.totals.cancelled };
+    const { cancelled } = layout.state.totals;
+    return { ...claimed, grants, cancelled, ...(grants.length > 0 && { hasGroups: true }) };
   },
 });
 

@@ -27,6 +27,17 @@ import type { AttemptInfo } from './work-options.ts';
 /** Stored in place of a result that is too large or not JSON. */
 export const resultNotKept = '';
 
+/** Undefined would claim that the item has no group. Not enumerable, so that `run` can still be logged. */
+const unknownGroup: PropertyDescriptor = {
+  enumerable: false,
+  get(): never {
+    throw new QuorateError(
+      'native-store-required',
+      'run.group is unknown, because a member of release 0.9 served this item: upgrade every member before you use it',
+    );
+  },
+};
+
 export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   host: Host;
   readonly signal: HandlerSignal;
@@ -102,6 +113,7 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     };
     if (context.workflow === undefined)
       Object.assign(run, { output: { write: (value: unknown) => this.#write(value) } });
+    if (details.group === null) Object.defineProperty(run, 'group', unknownGroup);
     addCalls(run, context, () => this.runner());
     this.#run = run;
     return withSignal(run, this.signal) as ItemRun;

@@ -353,13 +353,14 @@ export class Worker implements AttemptOwner<ItemAttempt> {
     const task = this.#task;
     const started: ItemAttempt[] = [];
     const startedMs = core.clock.monotonicMs();
+    const lacksGroups = !value.hasGroups && core.executor.cluster.isNative;
     for (const { id, key, token, place, details } of value.grants) {
       if (details === undefined) continue;
       const attempt = new ItemAttempt(
         this,
         session,
         { id, key, token: token || revision, place },
-        details,
+        lacksGroups ? { ...details, group: null } : details,
       );
       attempt.progressMs = startedMs;
       attempt.cancellations = value.cancelled ?? 0;
