@@ -94,7 +94,7 @@ export interface BucketOptions {
   readonly forcePathStyle?: boolean | undefined;
   /**
    * The header `x-amz-server-side-encryption` of every upload, for a bucket whose policy demands it.
-   * Default: `aws:kms` with `kmsKeyId`. Otherwise none, or what the bucket accepts if it denies an upload without it.
+   * Default: `aws:kms` with `kmsKeyId`, and otherwise none.
    */
   readonly serverSideEncryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse' | undefined;
   /** The KMS key that encrypts every upload, as the bucket's policy names it. Default: none. */

@@ -11,13 +11,10 @@ import { untilAborted } from '../../ports/until-aborted.ts';
 import { systemCode } from '../system-errors.ts';
 import { encode, type HttpRequest, type HttpResponse, reasonOf } from './bucket-http.ts';
 import { checkKey, isKeySegment } from './keys.ts';
-import { demandedHeaders, isDenied, type UploadHeaders } from './s3-encryption.ts';
 import { S3Http } from './s3-http.ts';
 import { adviceFor, isTransient, parseError, parseList } from './s3-responses.ts';
 import type { S3Settings } from './s3-settings.ts';
 
-/** The object that the search for encryption headers tries to replace. */
-const trialKey = 'probe/encryption';
 const pageKeysMax = 1000;
 const conflictsMax = 4;
 const conflictDelayMsMax = 50;
@@ -46,12 +43,10 @@ export class S3Bucket implements Bucket {
   #isMinio = false;
   /** Whether `If-Match` takes the ETag without its quotes. Unknown until one has matched. */
   #isUnquoted: boolean | undefined;
-  #uploadHeaders: UploadHeaders;
 
   constructor(settings: S3Settings) {
     this.#settings = settings;
     this.#http = new S3Http(settings);
-    this.#uploadHeaders = settings.uploadHeaders ?? {};
   }
 
   async get(key: string, options?: BucketRequestOptions): Promise<BucketObject | undefined> {
@@ -61,7 +56,8 @@ export class S3Bucket implements Bucket {
   }
 
   async put(key: string, body: Uint8Array, options?: BucketRequestOptions): Promise<void> {
-    this.#versionOf(await this.#upload(key, body, undefined, options));
+    const request = { method: 'PUT', target: this.#pathOf(key), signal: options?.signal } as const;
+    this.#versionOf(await this.#send(`writing ${key}`, { ...request, body }));
   }
 
   async swap(
@@ -99,39 +95,15 @@ export class S3Bucket implements Bucket {
     headers: Condition,
     options: BucketRequestOptions | undefined,
   ): Promise<string | undefined> {
+    const request = { method: 'PUT', target: this.#pathOf(key), signal: options?.signal } as const;
     for (let conflicts = 1; ; conflicts++) {
-      const reply = await this.#upload(key, body, headers, options);
+      const reply = await this.#send(`writing ${key}`, { ...request, headers, body });
       if (reply.status === 412 || ('if-match' in headers && isMissing(reply))) return undefined;
       // After a conflict nothing was written, but the condition may still hold.
       if (reply.code !== 'ConditionalRequestConflict' || conflicts === conflictsMax)
         return this.#versionOf(reply);
       await sleep(Math.random() * conflictDelayMsMax);
     }
-  }
-
-  /** Repeats a denied upload once, if the bucket's policy turns out to demand encryption headers. */
-  async #upload(
-    key: string,
-    body: Uint8Array,
-    condition: Condition | undefined,
-    options: BucketRequestOptions | undefined,
-  ): Promise<Reply> {
-    const send = (request: Omit<HttpRequest, 'signal'>) =>
-      this.#send(`writing ${key}`, { ...request, signal: options?.signal });
-    const upload = (headers: UploadHeaders) =>
-      send({
-        method: 'PUT',
-        target: this.#pathOf(key),
-        headers: { ...headers, ...condition },
-        body,
-      });
-    const current = this.#uploadHeaders;
-    const reply = await upload(current);
-    if (!isDenied(reply) || this.#settings.uploadHeaders !== undefined) return reply;
-    const demanded = await demandedHeaders({ send, target: this.#pathOf(trialKey) }, current);
-    if (demanded === undefined) return reply;
-    this.#uploadHeaders = demanded;
-    return upload(demanded);
   }
 
   async list(prefix: string, options?: BucketListOptions): Promise<readonly string[]> {

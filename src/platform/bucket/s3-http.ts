@@ -66,6 +66,7 @@ export class S3Http {
       datetime: new Date(Date.now() + this.#skewMs).toISOString().replace(/[:-]|\.\d+/g, ''),
       headers: {
         ...this.#settings.headers,
+        ...(method === 'PUT' && this.#settings.uploadHeaders),
         ...request.headers,
         ...checksum,
         'x-amz-content-sha256': hash.toString('hex'),

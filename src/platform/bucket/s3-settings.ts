@@ -6,7 +6,6 @@ import { isIP } from 'node:net';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketCredentials, BucketOptions } from '../../ports/bucket.ts';
-import { encryptionHeaders } from './s3-encryption.ts';
 
 export interface S3Settings {
   /** `s3://BUCKET/PREFIX` */
@@ -20,10 +19,9 @@ export interface S3Settings {
   /** Empty, or ends in a slash. */
   readonly prefix: string;
   readonly region: string;
-  /** The headers of every request. */
+  /** The headers of every request, and the additional ones of an upload. */
   readonly headers: Headers;
-  /** The encryption headers of an upload, if the options name them. */
-  readonly uploadHeaders: Headers | undefined;
+  readonly uploadHeaders: Headers;
   credentials(): Promise<BucketCredentials>;
 }
 
@@ -161,15 +159,18 @@ async function baseOf(
 function encryptionOf(options: BucketOptions): Pick<S3Settings, 'uploadHeaders' | 'flags'> {
   const keyId = firstText(options.kmsKeyId);
   const kind = options.serverSideEncryption ?? (keyId && 'aws:kms');
-  if (kind === undefined) return { uploadHeaders: undefined, flags: [] };
-  const uploadHeaders = encryptionHeaders(kind, keyId);
+  if (kind === undefined) return { uploadHeaders: {}, flags: [] };
+  const uploadHeaders = { 'x-amz-server-side-encryption': kind };
   const flags = ['--s3-encryption', kind];
   if (keyId === undefined) return { uploadHeaders, flags };
   if (/[^!-~]/.test(keyId))
     throw wrongValue('cluster.bucket.kmsKeyId', keyId, "a KMS key's id, ARN or alias");
   if (kind === 'AES256')
     throw invalidBucket("`cluster.bucket.kmsKeyId` needs `serverSideEncryption: 'aws:kms'`");
-  return { uploadHeaders, flags: [...flags, '--s3-kms-key-id', keyId] };
+  return {
+    uploadHeaders: { ...uploadHeaders, 'x-amz-server-side-encryption-aws-kms-key-id': keyId },
+    flags: [...flags, '--s3-kms-key-id', keyId],
+  };
 }
 
 function pathStyleOption({ forcePathStyle }: BucketOptions): boolean | undefined {

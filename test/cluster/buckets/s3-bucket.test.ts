@@ -92,48 +92,11 @@ it.each([
   await expect(open(options as Partial<BucketOptions>)).rejects.toThrow(message);
 });
 
-it.each([
-  [['AES256'], undefined],
-  [['aws:kms'], undefined],
-  [['aws:kms'], 'default'],
-  [['aws:kms', 'default'], 'default'],
-] as const)('finds out once that the policy demands %j (default key: %s)', async (demands, key) => {
-  const { mock, bucket } = await open();
-  Object.assign(mock, { demands, defaultKey: key });
-  expect(await bucket.swap('s', x, undefined)).toBeDefined();
-  mock.requests.length = 0;
-  await bucket.put('k', x);
-  expect(await bucket.swap('s', x, undefined)).toBeUndefined();
-  const keys = mock.requests.map(
-    ({ headers }) => headers['x-amz-server-side-encryption-aws-kms-key-id'],
-  );
-  expect(keys).toEqual([key, key]);
-  expect([...mock.objects.keys()]).toEqual(['p/s', 'p/k']);
-});
-
-it("never replaces the encryption of the options, or the bucket's default key", async () => {
-  for (const [options, defaultKey] of [[{ kmsKeyId: 'own' }], [{}, 'default']] as const) {
-    const { mock, bucket } = await open(options);
-    Object.assign(mock, { demands: ['AES256'], defaultKey });
-    await expect(bucket.put('k', x)).rejects.toThrow(/encryption header/);
-  }
-});
-
-it('sends no encryption header after a denial that has passed', async () => {
-  const { mock, bucket } = await open();
-  mock.faults.push(s3Error(403, 'AccessDenied'));
-  await expect(bucket.put('k', x)).rejects.toThrow(/AccessDenied/);
-  expect(mock.objects.size).toBe(0);
-  await bucket.put('k', x);
-  expect(mock.requests.at(-1)!.headers).not.toHaveProperty('x-amz-server-side-encryption');
-});
-
 it('names encryption as a cause of a denied upload, and the permissions that a KMS key needs', async () => {
   const { mock, bucket } = await open();
   const denied = s3Error(403, 'AccessDenied');
-  mock.demands = ['aws:kms', 'unknown'];
+  mock.faults.push(denied, denied, s3Error(403, 'AccessDenied', 'may not perform: kms:Decrypt'));
   await expect(bucket.put('k', x)).rejects.toThrow(/encryption header.*`serverSideEncryption`/);
-  mock.faults.push(denied, s3Error(403, 'AccessDenied', 'may not perform: kms:Decrypt'));
   await expect(bucket.get('k')).rejects.toThrow(/s3:ListBucket$/);
   await expect(bucket.get('k')).rejects.toThrow(/Check `kmsKeyId`/);
 });
@@ -294,8 +257,7 @@ it.each<[string, string, Fault]>([
         message: expect.stringContaining(text),
       });
     }
-    // A denied upload also starts the search for encryption headers.
-    expect(mock.requests.filter(({ url }) => !url.includes('encryption'))).toHaveLength(5);
+    expect(mock.requests).toHaveLength(5);
   },
 );
 

@@ -26,8 +26,6 @@ export interface MockS3 {
   matchesUnquoted: boolean;
   /** The encryption, and optionally the KMS key, without which the bucket's policy denies an upload. */
   demands?: readonly [kind: string, keyId?: string] | undefined;
-  /** The KMS key of the bucket's default encryption. Without it, the credentials may not read that. */
-  defaultKey?: string | undefined;
   close(): Promise<void>;
 }
 
@@ -86,13 +84,6 @@ function handle(mock: MockS3, request: MockRequest & { body: Buffer }, response:
   const [, bucket, ...names] = url.pathname.split('/').map(decodeURIComponent);
   if (bucket !== 'test') return s3Error(404, 'NoSuchBucket')(response);
   const key = names.join('/');
-  if (url.searchParams.has('encryption')) {
-    if (mock.defaultKey === undefined) return s3Error(403, 'AccessDenied')(response);
-    const rule = `<SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>${mock.defaultKey}</KMSMasterKeyID>`;
-    return void response.end(
-      `<ServerSideEncryptionConfiguration>${rule}</ServerSideEncryptionConfiguration>`,
-    );
-  }
   const sent = ['', '-aws-kms-key-id'].map((end) => headers[`x-amz-server-side-encryption${end}`]);
   if (method === 'PUT' && mock.demands?.some((value, at) => value !== sent[at]))
     return s3Error(403, 'AccessDenied')(response);
