@@ -6,6 +6,7 @@ export const sizedFiles = [
   'test/cluster/deploys/seeds.ci.test.ts',
   'test/cluster/deploys/store-machines.ci.test.ts',
   'test/cluster/deploys/stored-schedules.ci.test.ts',
+  'test/cluster/failures/interruptions.ci.test.ts',
   'test/cluster/lifecycle/lifecycle.ci.test.ts',
   'test/compat/cluster.ci.test.ts',
   'test/compat/generated-programs.ci.test.ts',

@@ -267,7 +267,7 @@ describe('the watches of a store that is connected as a remote client', () => {
   });
 
   it('answer the separate poll of an older client with the upgrade step', async () => {
-    await rejects(connected().member.answer(Uint8Array.of(5)), 'version-mismatch', '0.8 first');
+    await rejects(connected().member.answer(Uint8Array.of(5)), 'version-mismatch', '0.9 first');
   });
 
   it('report progress only after the store has changed', async () => {
