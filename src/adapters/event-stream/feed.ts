@@ -1,5 +1,4 @@
 /** Turns an output or a live query into the status and the text of an event stream. */
-import { isUint8Array } from 'node:util/types';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { type Streamable, streamable } from '../../store/runtime/streamable.ts';
@@ -115,9 +114,10 @@ export class Feed {
   #textOf(event: unknown): string {
     if (this.#source.reopen === undefined) return `data: ${checkedJsonText(event ?? null)}\n\n`;
     const { cursor, value } = Object(event);
-    const sent = isUint8Array(value)
-      ? { ...Object(event), value: Buffer.from(value).toString('base64'), encoding: 'base64' }
-      : event;
+    const sent =
+      ArrayBuffer.isView(value) && 'toBase64' in value
+        ? { ...Object(event), value: (value as Uint8Array).toBase64(), encoding: 'base64' }
+        : event;
     return `id: ${cursor}\ndata: ${checkedJsonText(sent)}\n\n`;
   }
 

@@ -71,6 +71,7 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
     ...[
       'queue-ready',
       'queue-lane-ready',
+      'queue-batch-ready',
       'queue-regular-ready',
       'queue-startable',
       'queue-finished',

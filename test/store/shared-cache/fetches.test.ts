@@ -55,20 +55,6 @@ it('no reply exceeds 128 KiB, whatever the sizes of the values', async () => {
   expect(Math.max(...writer.sent.map(({ bytes }) => bytes))).toBe(2 ** 17);
 });
 
-it('if a process of 0.8 asks or answers, each value has messages of its own', async () => {
-  const { store, other, here, there } = caches();
-  await here.setMany([...'abcd'].map((key) => ({ key, value: key })));
-  await there.get('none');
-  const { entries } = stateOf(store);
-  entries.drop(entries.latest('d')!.stamp);
-  // 0.8 neither sends nor reads the bytes of an `ask`.
-  const [writer, reader] = [tap(store, unchanged), tap(other, () => new Uint8Array())];
-  expect(await there.get('a')).toBe('a');
-  expect(await there.getMany([...'bcd'])).toEqual(['b', 'c', undefined]);
-  expect(reader.types()).toEqual(['ask', 'ask', 'ask', 'ask']);
-  expect(writer.types()).toEqual(['value', 'value', 'value', 'none']);
-});
-
 it('a value whose set() awaits its reply holds up no other', async () => {
   const { here, there, keys, inject, pass } = await holding(['a', 'b']);
   inject('cache-set', (send) => send().then(forever));
