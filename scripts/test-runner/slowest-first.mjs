@@ -16,6 +16,7 @@ export const slowFiles = [
   'cluster/deploys/processes',
   'package/installed',
   'package/limiters',
+  'package/webhooks',
   'memory/idle-waiters',
   'docs/examples',
   'cli/printed-commands',

@@ -144,22 +144,21 @@ test('on Postgres, it delivers the committed orders in order, through a deploy a
     while (isPlacing) {
       await until('an order to commit', async () => (await place())?.status === 409 || !isPlacing);
       placed.push(`${placed.length}`);
-      await new Promise((resolve) => setTimeout(resolve, 200));
+      await new Promise((resolve) => setTimeout(resolve, 500));
     }
   })();
 
-  for (const old of [...app.replicas]) {
-    await start();
-    expect(await old.end('SIGTERM')).toBe(0);
-  }
-  const serving = app.replicas.slice(3);
-  for (const step of ['read', 'push', 'flush', 'removal', 'receipt-deletion']) {
+  // Receipts are deleted ten seconds after the first orders, so that step comes first.
+  const old = [...app.replicas];
+  for (const step of ['receipt-deletion', 'read', 'push', 'flush', 'removal']) {
     const file = join(app.cwd, `after-${step}`);
     writeFileSync(file, '');
-    await until(`a kill after the ${step}`, () => serving.some(({ running }) => !running), 120_000);
+    await until(`a kill after the ${step}`, () => old.some(({ running }) => !running), 120_000);
     expect(existsSync(file)).toBe(false);
-    await serving.find(({ running }) => !running)!.restart();
+    await old.find(({ running }) => !running)!.restart();
   }
+  await Promise.all([start(), start(), start()]);
+  for (const replica of old) expect(await replica.end('SIGTERM')).toBe(0);
   isPlacing = false;
   await placing;
 

@@ -1,6 +1,7 @@
 /** The outbox, on virtual time. Its recoveries are in outbox-recovery.ci.test.ts. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, vi } from 'vitest';
+import { revisionsPerRestore } from '../../../src/member/backup/restore-bumps.ts';
 import {
   json,
   type OutboxOptions,
@@ -282,6 +283,22 @@ describe('the relay', () => {
     flush.resolve(true);
     await t.pass(2_000);
     expect(t.table.rows.map(({ seq }) => seq)).toEqual([2]);
+  });
+
+  it('removes nothing after a flush of a store that was recovered meanwhile', async () => {
+    const t = await setUp();
+    const { client } = t.store.core;
+    const range = client.range.bind(client);
+    const recovered = vi.spyOn(client, 'range').mockImplementation(async (...args) => {
+      const response = await range(...args);
+      return { ...response, revision: response.revision + revisionsPerRestore };
+    });
+    await t.add([1]);
+    await t.pass(3_000);
+    expect([t.table.rows.length, t.errors()]).toEqual([1, [expect.stringContaining('recovered')]]);
+    recovered.mockRestore();
+    await t.pass(3_000);
+    expect([await t.waiting(), t.table.rows]).toEqual([[1], []]);
   });
 
   it.each(['before', 'after'])('pushes once if it crashes %s a removal', async (when) => {
