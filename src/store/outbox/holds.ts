@@ -3,16 +3,23 @@ import { getTenant } from '../../primitives/queue/tenant-rules.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Pushable } from './receipts.ts';
-import type { Row } from './table.ts';
+import { pageRows, type Row } from './table.ts';
 
 const retryMs = 5_000;
 /** A row that no pass has tried for this long has probably been deleted. */
 const forgetMs = 60_000;
 const tenantsPerCheck = 500;
 
+interface FullTenant {
+  /** The push that found it full. */
+  readonly push: Pushable['push'];
+  /** How many more rows that push's queue takes, as of the latest check. */
+  room: number;
+}
+
 export class Holds {
-  /** By name: the push that found the tenant full. */
-  readonly fullTenants = new Map<string, Pushable['push']>();
+  /** By name. A tenant stays until it leaves room unused. */
+  readonly fullTenants = new Map<string, FullTenant>();
   readonly #core: Core;
   readonly #outbox: string;
   /** By id: when a row that can't be pushed was last tried. */
@@ -45,6 +52,11 @@ export class Holds {
     this.#triedMs.set(id, clock.monotonicMs());
   }
 
+  notePushed({ row, push }: Pushable): void {
+    const full = this.fullTenants.get(row.tenant);
+    if (full?.push.queue === push.queue) full.room--;
+  }
+
   /** Call it only between passes. Resolves to whether a tenant has room again. */
   async refresh(signal: AbortSignal): Promise<boolean> {
     const { clock, executor } = this.#core;
@@ -53,19 +65,21 @@ export class Holds {
       if (nowMs - triedMs > forgetMs) this.#triedMs.delete(id);
     if (nowMs - this.#checkedMs < this.checkEveryMs) return false;
     this.#checkedMs = nowMs;
-    const full = [...this.fullTenants];
-    const check = async ([name, { queue, tenant }]: (typeof full)[number]): Promise<void> => {
+    for (const [name, { room }] of this.fullTenants) if (room > 0) this.fullTenants.delete(name);
+    const full = [...this.fullTenants.values()];
+    const check = async (each: FullTenant): Promise<void> => {
+      const { queue, tenant } = each.push;
       try {
         const { value } = await executor.run(getTenant, { queue, tenant: tenant! }, { signal });
-        if (value.size >= (value.limits.sizeMax ?? Infinity)) return;
+        each.room = Math.max(0, (value.limits.sizeMax ?? Infinity) - value.size);
       } catch (error) {
         // A role that may only push finds out by pushing.
         if (!hasCode(error, 'access-denied')) throw error;
+        each.room = pageRows;
       }
-      this.fullTenants.delete(name);
     };
     for (let at = 0; at < full.length; at += tenantsPerCheck)
       await Promise.all(full.slice(at, at + tenantsPerCheck).map(check));
-    return this.fullTenants.size < full.length;
+    return full.some(({ room }) => room > 0);
   }
 }

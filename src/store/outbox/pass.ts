@@ -34,7 +34,9 @@ export class Pass {
   readonly returned: string[] = [];
   readonly #context: PassContext;
   readonly #horizon: number;
-  readonly #heldTenants: Set<string>;
+  readonly #heldTenants = new Set<string>();
+  /** By full tenant: how many more of its rows this pass may push, or find for the next one. */
+  readonly #rooms = new Map<string, number>();
   readonly #heldGroups = new Set<string>();
   /** By tenant: the `seq` after which its rows were skipped. */
   readonly #skippedAfter = new Map<string, number>();
@@ -46,7 +48,7 @@ export class Pass {
   constructor(context: PassContext, horizon: number) {
     this.#context = context;
     this.#horizon = horizon;
-    this.#heldTenants = new Set(context.holds.fullTenants.keys());
+    for (const [tenant, { room }] of context.holds.fullTenants) this.#rooms.set(tenant, room);
   }
 
   async run(): Promise<this> {
@@ -55,6 +57,7 @@ export class Pass {
       const after = this.#readUntil;
       // A synchronous driver would otherwise block the event loop for the whole table.
       if (after > 0) await nextSlice(core.clock);
+      for (const [tenant, room] of this.#rooms) if (room === 0) this.#heldTenants.add(tenant);
       for (const tenant of this.#heldTenants) this.#skippedAfter.getOrInsert(tenant, after);
       const rows = await table.read(after, [...this.#heldTenants], signal);
       await this.#take(rows, after === 0 ? Infinity : this.#horizon);
@@ -90,7 +93,7 @@ export class Pass {
       if (receipt !== undefined || ids.has(row.id)) continue;
       ids.add(row.id);
       const parsed = new ParsedRow(row);
-      if (this.#isHeld(parsed)) continue;
+      if (this.#isHeld(parsed) || !this.#takeRoom(parsed)) continue;
       const state = holds.stateOf(row);
       if (row.seq > horizon && state !== 'blocked') {
         this.nextHorizon = row.seq;
@@ -110,6 +113,15 @@ export class Pass {
       }
     }
     await this.#push(batch);
+  }
+
+  #takeRoom({ row: { tenant }, queue }: ParsedRow): boolean {
+    const room = this.#rooms.get(tenant);
+    if (room === undefined) return true;
+    if (room === 0) return false;
+    const { push } = this.#context.holds.fullTenants.get(tenant)!;
+    if (push.queue === queue) this.#rooms.set(tenant, room - 1);
+    return true;
   }
 
   #decode(parsed: ParsedRow): Candidate | undefined {
@@ -133,6 +145,7 @@ export class Pass {
     try {
       await receipts.push(batch);
       this.#unremovedRows += batch.length;
+      for (const each of batch) holds.notePushed(each);
     } catch (error) {
       if (!isCausedByRow(error)) throw error;
       const { parsed, row, push } = batch[0]!;
@@ -141,7 +154,7 @@ export class Pass {
         await this.#push(batch.slice(0, half));
         await this.#push(batch.slice(half));
       } else if (hasCode(error, 'tenant-full') && row.tenant !== '') {
-        holds.fullTenants.set(row.tenant, push);
+        holds.fullTenants.set(row.tenant, { push, room: 0 });
         this.#heldTenants.add(row.tenant);
       } else {
         holds.block(row, error);

@@ -95,7 +95,9 @@ export class Relay {
     // The first pass may have stopped before the table's end.
     if (second) this.wake();
     this.stats.blockedRows = Math.max(first.blockedRows, second ? second.blockedRows : 0);
-    this.stats.fullTenants = holds.fullTenants.size;
+    this.stats.fullTenants = [...holds.fullTenants.values()].filter(
+      ({ room }) => room === 0,
+    ).length;
     this.stats.readAtMs = core.clock.wallMs();
 
     const returned = [...first.returned, ...(second ? second.returned : [])];

@@ -37,6 +37,11 @@ export class ParsedRow {
     }
   }
 
+  /** Unchecked, so only for comparing. */
+  get queue(): unknown {
+    return Object(this.#fields.push).queue;
+  }
+
   /** Its queue and group, if it has a group that can be read. */
   get group(): string | undefined {
     const { queue, group } = Object(this.#fields.push) as Partial<Push>;

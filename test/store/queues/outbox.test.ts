@@ -198,6 +198,28 @@ describe('rows that wait', () => {
     expect([t.table.rows, t.logged()]).toEqual([[], []]);
   });
 
+  it("a full tenant's cost one write each while it drains", async () => {
+    const t = await setUp({ tenants: { sizeMax: 3, rateLimit: { points: 1, perMs: 200 } } });
+    await t.add(numbers(600), { tenant: 'slow' });
+    await t.pass(2_000);
+    const writes = t.sent('write');
+    t.work();
+    await t.pass(4_000);
+    expect(t.seen.slice(0, 15)).toEqual(numbers(15));
+    expect(t.sent('write') - writes).toBeLessThanOrEqual(t.seen.length);
+  });
+
+  it('those of tenants that drain slowly do not hide a later row', async () => {
+    const t = await setUp({ tenants: { sizeMax: 3, rateLimit: { points: 1, perMs: 50 } } });
+    t.read.mockImplementation((query) => t.sleep(100).then(() => t.table.statements.read(query)));
+    await t.add(numbers(600), { tenant: 'a' });
+    await t.add(numbers(5_600), { tenant: 'b' });
+    await t.add(['late'], { tenant: 'c' });
+    t.work();
+    await t.pass(5_000);
+    expect(t.seen).toContain('late');
+  });
+
   it.each([
     ['tenant', { tenant: 'a' }, { tenant: 'b' }],
     ['group', { group: 'a' }, { group: 'b' }],
