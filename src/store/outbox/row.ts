@@ -26,15 +26,12 @@ export function encodeRow({ value, ...fields }: RowContent): string {
 /** A row that may be corrupt, or come from another release. */
 export class ParsedRow {
   readonly row: Row;
-  readonly #fields: Partial<Record<keyof RowContent | 'format', unknown>> = {};
+  readonly #fields: Partial<Record<keyof RowContent | 'format', unknown>>;
 
   constructor(row: Row) {
     this.row = row;
-    try {
-      this.#fields = Object(JSON.parse(row.body));
-    } catch {
-      // `decode()` reports it.
-    }
+    // The value comes last, so a body that a short column has cut off still names its group.
+    this.#fields = parse(row.body) ?? parse(`${row.body.split(',"value":', 1)[0]}}`) ?? {};
   }
 
   /** Unchecked, so only for comparing. */
@@ -67,6 +64,14 @@ export class ParsedRow {
     if (id !== this.row.id) throw invalid('has another id than row() gave it: insert it unchanged');
     const delayMs = wireDuration(Math.max(0, (dueMs as number) - wallMs)) || undefined;
     return { push: { ...push, delayMs }, value: Uint8Array.fromBase64(value) };
+  }
+}
+
+function parse(json: string): object | undefined {
+  try {
+    return Object(JSON.parse(json));
+  } catch {
+    return undefined; // `decode()` reports it
   }
 }
 

@@ -260,6 +260,17 @@ describe('rows that wait', () => {
     expect(await t.waiting()).toEqual(['beside', 'behind']);
   });
 
+  it('one that was cut off still holds back its group', async () => {
+    const t = await setUp();
+    const row = await t.row('x'.repeat(1_000), { group: 'a' });
+    t.table.insert({ ...row, body: row.body.slice(0, 500) });
+    await t.add(['behind'], { group: 'a' });
+    await t.add(['beside'], { group: 'b' });
+    await t.pass(2_000);
+    expect(await t.waiting()).toEqual(['beside']);
+    expect(t.errors()).toEqual([expect.stringContaining('corrupt')]);
+  });
+
   it('all do while the store is full', async () => {
     const t = await setUp();
     await t.add([1]);
