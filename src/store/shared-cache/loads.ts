@@ -5,6 +5,9 @@
  *
  * A counter can return to 0, so an absent key first gets a negative stamp. Loads in all processes share it:
  * with one each, they could cancel each other for ever.
+ *
+ * A full store refuses that stamp, so a delete leaves no trace, and no running load is known to be current.
+ * Callers then share a **queued** load, which begins after their calls.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
@@ -40,8 +43,18 @@ export interface Call<Value> {
   readonly tags: readonly string[];
   readonly ttlMs: number;
   readonly signal: AbortSignal | undefined;
-  get(onStamp?: (stamp: number) => void): Promise<Value | undefined>;
-  load(signal: AbortSignal): Promise<Loaded>;
+  read(
+    decode: Call<Value>['decode'],
+    onStamp?: (stamp: number) => void,
+  ): Promise<Value | undefined>;
+  /** Never fails. Undefined if the bytes don't match the caller's format. */
+  decode(bytes: Uint8Array): Value | undefined | Promise<Value | undefined>;
+  load(context: { readonly signal: AbortSignal }): Promise<Loaded>;
+}
+
+interface Found<Value> {
+  readonly hit?: Value;
+  readonly loaded?: Loaded;
 }
 
 interface Ticket {
@@ -49,74 +62,113 @@ interface Ticket {
   readonly proof: string;
 }
 
-interface Load {
-  /** Its key and tags. */
-  readonly name: string;
+interface Caller {
+  /** Orders the starts of calls and loads. */
   readonly number: number;
-  readonly ticket: Ticket | undefined;
-  readonly startedMs: number;
-  /** After this time, it may never return, so the next caller starts another. */
-  readonly patienceMs: number;
-  readonly result: PromiseWithResolvers<Loaded>;
-  readonly abort: AbortController;
-  /** The running loads that its loader has asked for, at any depth. */
-  readonly awaited: Set<Load>;
-  callers: number;
+  offer(hit: Uint8Array): Promise<void>;
 }
 
+interface Load {
+  readonly key: string;
+  /** Its key and tags. */
+  readonly name: string;
+  readonly ticket: Ticket | undefined;
+  state: 'queued' | 'loading' | 'returned';
+  /** As for a caller. Infinity while it is queued, like `overdueAtMs`. */
+  number: number;
+  /** From then on, it may never return, so the next caller starts another. */
+  overdueAtMs: number;
+  patienceMs: number;
+  readonly result: PromiseWithResolvers<Loaded>;
+  /** Resolves when it has ended, or has no caller left. */
+  readonly detached: PromiseWithResolvers<void>;
+  readonly abort: AbortController;
+  /** The loads that it is queued behind, or that its loader has asked for, at any depth. */
+  readonly awaited: Set<Load>;
+  readonly callers: Set<Caller>;
+}
+
+/** In a full store, a load is queued behind this many. With two, a lone further call need not wait. */
+const unsharedMax = 2;
 const patienceMsMin = 5_000;
 /** For a load whose process crashes. Afterwards, the counter is among the first to be freed. */
 const claimMs = 600_000;
 
 export class Loads {
   readonly #init: LoadsInit;
+  /** The latest load of each name. */
   readonly #running = new Map<string, Load>();
+  /** The loads that callers wait for. */
+  readonly #byKey = new Map<string, Set<Load>>();
   readonly #claims = new Map<string, Promise<unknown>>();
-  #started = 0;
+  #starts = 0;
 
   constructor(init: LoadsInit) {
     this.#init = init;
   }
 
-  async getOrLoad<Value>(call: Call<Value>): Promise<{ hit?: Value; loaded?: Loaded }> {
+  async getOrLoad<Value>(call: Call<Value>): Promise<Found<Value>> {
     const { core, entries } = this.#init;
     const name = JSON.stringify([call.key, ...call.tags.toSorted()]);
-    const startedBefore = this.#started;
+    const number = ++this.#starts;
     const earlier = this.#running.get(name);
     const deadline = new Deadline(core.client, { signal: call.signal });
+    const decode = (bytes: Uint8Array) => {
+      this.shareHit(call.key, bytes, number);
+      return call.decode(bytes);
+    };
     try {
       let seen: number | undefined;
-      let hit = await deadline.for(call.get((stamp) => (seen = stamp)));
+      let hit = await deadline.for(call.read(decode, (stamp) => (seen = stamp)));
       if (hit !== undefined) return { hit };
-      const ticket =
+      const claimed =
         seen === undefined
           ? undefined
           : await deadline.for(this.#briefly(this.#ticket(call, seen)));
+      const ticket = claimed === 'refused' ? undefined : claimed;
       // Another load may have ended meanwhile.
       if (ticket && (ticket.stamp > 0 ? ticket.stamp !== seen : entries.peek(ticket.stamp)))
-        hit = await deadline.for(call.get());
+        hit = await deadline.for(call.read(decode));
       if (hit !== undefined) return { hit };
-      const own = (handlerContext.current.loads ?? []) as readonly Load[];
+      const own = ownLoads();
       const mayJoin = (load: Load | undefined): boolean =>
         load !== undefined &&
         !load.abort.signal.aborted &&
+        core.clock.monotonicMs() < load.overdueAtMs &&
         !waitsForAny(load, own) &&
-        (load.number > startedBefore || isSame(load.ticket, ticket));
-      const known = [this.#running.get(name), earlier].find(mayJoin);
-      const isFresh = known && core.clock.monotonicMs() - known.startedMs < known.patienceMs;
-      const load = isFresh ? known : this.#start(name, call, ticket, known);
+        (load.state === 'queued'
+          ? claimed === 'refused'
+          : load.number > number || isSame(load.ticket, ticket));
+      const load =
+        [this.#running.get(name), earlier].find(mayJoin) ??
+        this.#start(name, call, ticket, claimed === 'refused');
       for (const { awaited } of own) awaited.add(load);
-      return {
-        loaded: await this.#wait(load, call.signal).finally(() => {
-          for (const { awaited } of own) awaited.delete(load);
-        }),
-      };
+      return await this.#wait(load, call, number).finally(() => {
+        for (const { awaited } of own) awaited.delete(load);
+      });
     } finally {
       deadline.end();
     }
   }
 
-  async #ticket({ key, tags }: Call<unknown>, seen: number): Promise<Ticket | undefined> {
+  /**
+   * Answers the callers that wait for the key's loads.
+   * @param number that of the call that found the value. A later call may follow a write that replaced it.
+   */
+  shareHit(key: string, value: Uint8Array, number = Number.POSITIVE_INFINITY): void {
+    const loads = this.#byKey.get(key);
+    if (loads === undefined) return;
+    for (const load of loads) {
+      // A loader that reads its own key has yet to make its result of that.
+      if (load.state === 'returned' || waitsForAny(load, ownLoads())) continue;
+      for (const caller of load.callers) if (caller.number < number) void caller.offer(value);
+    }
+  }
+
+  async #ticket(
+    { key, tags }: Call<unknown>,
+    seen: number,
+  ): Promise<Ticket | 'refused' | undefined> {
     const { counters, windows } = this.#init;
     const isUsable = (stamp: number): boolean => (counters.arePerKey ? stamp !== 0 : stamp < 0);
     if (windows.writes.waiting >= pendingWritesMin) return undefined;
@@ -126,7 +178,8 @@ export class Loads {
       counters.readKey(key, count),
       this.#proof(tags, count),
     ]);
-    return isUsable(stamp) && proof !== undefined ? { stamp, proof } : undefined;
+    if (!isUsable(stamp)) return 'refused';
+    return proof === undefined ? undefined : { stamp, proof };
   }
 
   async #claim(key: string): Promise<void> {
@@ -146,51 +199,109 @@ export class Loads {
     return versions && `${counters.era} ${versions}`;
   }
 
-  /** @param overdue a load whose callers take this one's value too */
-  #start(name: string, call: Call<unknown>, ticket: Ticket | undefined, overdue?: Load): Load {
+  #start(name: string, call: Call<unknown>, ticket: Ticket | undefined, mayQueue: boolean): Load {
+    const { key } = call;
     const load: Load = {
-      ...{ name, ticket, number: ++this.#started, callers: 0 },
-      startedMs: this.#init.core.clock.monotonicMs(),
-      patienceMs: overdue ? 2 * overdue.patienceMs : patienceMsMin,
+      ...{ key, name, ticket, state: 'queued', patienceMs: patienceMsMin },
+      number: Number.POSITIVE_INFINITY,
+      overdueAtMs: Number.POSITIVE_INFINITY,
       result: Promise.withResolvers(),
+      detached: Promise.withResolvers(),
       abort: new AbortController(),
       awaited: new Set(),
+      callers: new Set(),
     };
-    const run = async (): Promise<Loaded> => {
-      const loads = [...(handlerContext.current.loads ?? []), load];
-      let loaded: Loaded;
-      try {
-        const value = await handlerContext.extend({ loads }, () => call.load(load.abort.signal));
-        // A loader that has seen its signal may have stopped halfway.
-        if (!load.abort.signal.aborted) loaded = value;
-      } finally {
-        if (ticket) await this.#briefly(this.#store(call, ticket, loaded));
-        this.#detach(load);
-      }
-      if (!load.abort.signal.aborted) overdue?.result.resolve(loaded);
-      return loaded;
-    };
+    const ahead = mayQueue ? this.#loadingBeside(load) : [];
     this.#running.set(name, load);
-    run().then(load.result.resolve, load.result.reject);
+    this.#byKey.getOrInsertComputed(key, () => new Set()).add(load);
+    const result =
+      ahead.length < unsharedMax ? this.#run(load, call) : this.#runAfter(ahead, load, call);
+    result.then(load.result.resolve, load.result.reject);
     return load;
   }
 
-  #wait(load: Load, signal: AbortSignal | undefined): Promise<Loaded> {
-    load.callers++;
-    return new Promise((resolve, reject) => {
-      const unlisten = whenFired([signal, this.#init.core.client.closed], (reason) => {
-        const error = signal?.aborted ? aborted(reason) : storeClosed();
-        reject(error);
-        if (--load.callers > 0) return;
-        this.#detach(load);
-        load.abort.abort(error);
-      });
-      load.result.promise.finally(unlisten).then(resolve, reject);
+  /** The running loads of the same name, except those that wait for the calling code. */
+  #loadingBeside({ key, name }: Load): Load[] {
+    const own = ownLoads();
+    return [...(this.#byKey.get(key) ?? [])].filter(
+      (each) => each.name === name && each.state === 'loading' && !waitsForAny(each, own),
+    );
+  }
+
+  /** Waits until one of the loads has ended, or all are overdue. */
+  async #runAfter(ahead: readonly Load[], load: Load, call: Call<unknown>): Promise<Loaded> {
+    const { clock } = this.#init.core;
+    const untilMs = ahead.reduce((latest, each) => Math.max(latest, each.overdueAtMs), 0);
+    const waitMs = Math.min(Math.ceil(untilMs - clock.monotonicMs()), timerDelayMsMax);
+    const ends = [load, ...ahead].map(({ detached }) => detached.promise);
+    for (const each of ahead) load.awaited.add(each);
+    if (waitMs > 0) await waitAtMost(clock, waitMs, Promise.race(ends));
+    load.awaited.clear();
+    return load.abort.signal.aborted ? undefined : this.#run(load, call);
+  }
+
+  async #run(load: Load, call: Call<unknown>): Promise<Loaded> {
+    const nowMs = this.#init.core.clock.monotonicMs();
+    // Nobody joins these any more, so this load begins after all their calls, and can answer them.
+    const overdue = this.#loadingBeside(load).filter((each) => nowMs >= each.overdueAtMs);
+    for (const each of overdue) load.patienceMs = Math.max(load.patienceMs, 2 * each.patienceMs);
+    load.state = 'loading';
+    load.number = ++this.#starts;
+    load.overdueAtMs = nowMs + load.patienceMs;
+    let hasTakenSignal = false;
+    const context = {
+      get signal(): AbortSignal {
+        hasTakenSignal = true;
+        return load.abort.signal;
+      },
+    };
+    let whole: { readonly value: Loaded } | undefined;
+    try {
+      const loads = [...ownLoads(), load];
+      const value = await handlerContext.extend({ loads }, () => call.load(context));
+      // A loader that has seen its signal may have stopped halfway.
+      if (!hasTakenSignal || !load.abort.signal.aborted) whole = { value };
+    } finally {
+      load.state = 'returned';
+      if (load.ticket) await this.#briefly(this.#store(call, load.ticket, whole?.value));
+      this.#detach(load);
+    }
+    if (whole) for (const { result } of overdue) result.resolve(whole.value);
+    return whole?.value;
+  }
+
+  #wait<Value>(load: Load, call: Call<Value>, number: number): Promise<Found<Value>> {
+    const { promise, resolve, reject } = Promise.withResolvers<Found<Value>>();
+    const { signal } = call;
+    const leave = (error?: unknown): void => {
+      if (!load.callers.delete(caller) || load.callers.size > 0) return;
+      this.#detach(load);
+      if (load.state !== 'returned')
+        load.abort.abort(error ?? aborted('its callers have got another value'));
+    };
+    const offer = async (bytes: Uint8Array): Promise<void> => {
+      const hit = await call.decode(bytes);
+      if (hit !== undefined) resolve({ hit });
+    };
+    const caller: Caller = { number, offer };
+    load.callers.add(caller);
+    const unlisten = whenFired([signal, this.#init.core.client.closed], (reason) => {
+      const error = signal?.aborted ? aborted(reason) : storeClosed();
+      reject(error);
+      leave(error);
+    });
+    load.result.promise.then((loaded) => resolve({ loaded }), reject);
+    return promise.finally(() => {
+      unlisten();
+      leave();
     });
   }
 
   #detach(load: Load): void {
     if (this.#running.get(load.name) === load) this.#running.delete(load.name);
+    const ofKey = this.#byKey.get(load.key);
+    if (ofKey?.delete(load) && ofKey.size === 0) this.#byKey.delete(load.key);
+    load.detached.resolve();
   }
 
   async #store(call: Call<unknown>, { stamp: expected, proof }: Ticket, value: Loaded) {
@@ -233,6 +344,11 @@ export class Loads {
     const reported = work.catch((error: unknown) => void report(error));
     return waitAtMost(core.clock, Math.min(waitMs, timerDelayMsMax), reported);
   }
+}
+
+/** The loads whose loaders have called the running code. */
+function ownLoads(): readonly Load[] {
+  return (handlerContext.current.loads ?? []) as readonly Load[];
 }
 
 /** A loader that joined such a load would wait for itself. */

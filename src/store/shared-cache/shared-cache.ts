@@ -149,9 +149,10 @@ export class SharedCache<Value, Given = Value> {
   /**
    * Returns the cached value, or calls `load` and caches its result, unless that is `undefined` or the key or
    * a tag was written meanwhile. A process's callers share a load, but never one that began before an
-   * acknowledged write. In an outage, it loads after `waitMs`, and stores nothing.
+   * acknowledged write. A hit also answers the earlier callers that wait for a load.
+   * In an outage, it loads after `waitMs`, and stores nothing.
    *
-   * @param load its signal fires when all its callers have aborted, or the store has closed
+   * @param load its signal fires when no caller is left. If it has taken the signal, its result is then dropped.
    * @throws the loader's error, or QuorateError `aborted`, `closing`, `unsupported-value`, `invalid-input`,
    *   `native-store-required`
    */
@@ -169,13 +170,15 @@ export class SharedCache<Value, Given = Value> {
     const lifetime = lifetimeOf(options);
     if (signal?.aborted) throw aborted(signal.reason);
     const leased = this.#state.leased(key);
+    if (leased) this.#state.loads.shareHit(key, leased);
     const hit = leased && (await this.#decode(leased));
     if (hit !== undefined) return this.#counted(hit);
     const found = await this.#state.loads.getOrLoad({
       ...{ key, signal, ...lifetime },
-      get: (onStamp) => this.#read(key, onStamp),
-      load: async (signal) => {
-        const value = await load({ signal });
+      read: (decode, onStamp) => this.#read(key, decode, onStamp),
+      decode: this.#decode,
+      load: async (context) => {
+        const value = await load(context);
         return value === undefined ? undefined : encodeValue(this.#format, value);
       },
     });
@@ -280,8 +283,12 @@ export class SharedCache<Value, Given = Value> {
     return leased ? this.#decode(leased) : this.#read(key);
   }
 
-  async #read(key: string, onStamp?: (stamp: number) => void): Promise<Value | undefined> {
-    return (await this.#state.read([key], this.#decode, onStamp))[0];
+  async #read(
+    key: string,
+    decode = this.#decode,
+    onStamp?: (stamp: number) => void,
+  ): Promise<Value | undefined> {
+    return (await this.#state.read([key], decode, onStamp))[0];
   }
 
   #counted<Found>(value: Found): Found {

@@ -1,5 +1,6 @@
 /** `getOrSet()` of a shared cache never returns or stores a load that a write has overtaken. */
 import { describe, expect, it, vi } from 'vitest';
+import { openCache } from '../../../src/store/shared-cache/open-caches.ts';
 import type { SharedCache } from '../../../src/store.ts';
 import { fail, forever, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
 import { belowLevel, caches } from './caches.ts';
@@ -65,6 +66,24 @@ describe.each([
         if (!isFull) expect(await here.get('a')).toBe('load 1');
       },
     );
+  });
+
+  it('in a full store, further calls share the next load, which follows any delete', async () => {
+    const { here, there, cluster, pass } = caches({}, open());
+    const { ends, load } = loader();
+    await here.set('warm', '');
+    cluster.setFull(true);
+    const calls = [];
+    for (const at of numbers(6)) {
+      if (at === 4) await there.delete('a');
+      calls.push(here.getOrSet('a', load));
+      await pass(200);
+    }
+    expect(ends).toHaveLength(2);
+    ends[0]!();
+    await pass(1);
+    for (const end of ends) end();
+    expect(await Promise.all(calls)).toEqual([0, 1, 2, 2, 2, 2].map((at) => `load ${at}`));
   });
 
   it("processes that load at once do not cancel each other's loads", async () => {
@@ -150,6 +169,90 @@ it('a load that hangs is replaced, and its callers get the new value', async () 
   const stuck = here.getOrSet('a', forever);
   await pass(5_001);
   expect([await here.getOrSet('a', () => 'new'), await stuck]).toEqual(['new', 'new']);
+});
+
+it('stores a load whose callers have left, unless it takes its signal, however late', async () => {
+  const { here, sleep, pass } = caches();
+  const stop = new AbortController();
+  const calls = ['never', 'late'].map((key) => {
+    const load = async (context: { signal: AbortSignal }) => {
+      await sleep(100);
+      return key === 'late' && context.signal.aborted ? 'partial' : 'whole';
+    };
+    return rejects(here.getOrSet(key, load, { signal: stop.signal }), 'aborted');
+  });
+  await pass(1);
+  stop.abort();
+  await Promise.all(calls);
+  await pass(200);
+  expect(await here.getMany(['never', 'late'])).toEqual(['whole', undefined]);
+});
+
+it.each([false, true])(
+  'a hit answers the callers that wait, with leases: %s',
+  async (readLeases) => {
+    const { here, there, pass, within } = caches({ readLeases });
+    const load = vi.fn(({ signal }: { signal: AbortSignal }) => whenAborted(signal));
+    const stuck = [[], [], ['x']].map((tags) => here.getOrSet('a', load as never, { tags }));
+    await pass(1);
+    await within(1_000, there.set('a', 'set'));
+    for (const _ of numbers(3)) await within(10, here.get('a'));
+    expect(await here.getOrSet('a', fail)).toBe('set');
+    expect(await within(0, Promise.all(stuck))).toEqual(['set', 'set', 'set']);
+    expect(load.mock.calls.map(([{ signal }]) => signal.aborted)).toEqual([true, true]);
+  },
+);
+
+it('a hit answers no later caller, and none whose format it does not match', async () => {
+  const { here, store, pass } = caches();
+  const { ends, load } = loader();
+  await here.set('a', 'not JSON');
+  const mismatched = store.sharedCache<string>('c').getOrSet('a', load);
+  await pass(1);
+  expect(await here.getOrSet('a', fail)).toBe('not JSON');
+  // A hit whose fetch outlasts a delete and the next call.
+  const { loads } = openCache(store.core, 'c', {});
+  const fetched = Promise.withResolvers<Uint8Array>();
+  const slow = loads.getOrLoad<string>({
+    ...{ key: 'b', tags: [], ttlMs: 1, signal: undefined, load: fail, decode: () => 'old' },
+    read: async (decode) => decode(await fetched.promise),
+  });
+  const later = here.getOrSet('b', load);
+  await pass(1);
+  fetched.resolve(new TextEncoder().encode('old'));
+  await slow;
+  await pass(1);
+  for (const end of ends) end();
+  expect([await mismatched, await later]).toEqual(['load 0', 'load 1']);
+});
+
+it('in a full store, a queued load replaces those that hang, unless its callers have left', async () => {
+  const { here, cluster, pass, within } = caches();
+  cluster.setFull(true);
+  const stuck = [];
+  for (const _ of numbers(2)) {
+    stuck.push(here.getOrSet('a', forever));
+    await pass(10);
+  }
+  const [stop, unwanted] = [new AbortController(), vi.fn(() => '')];
+  const left = rejects(here.getOrSet('a', unwanted, { signal: stop.signal }), 'aborted');
+  await pass(10);
+  stop.abort();
+  await left;
+  stuck.push(here.getOrSet('a', () => 'new'));
+  expect(await within(5_000, Promise.all(stuck))).toEqual(['new', 'new', 'new']);
+  expect(unwanted).not.toHaveBeenCalled();
+});
+
+it("a loader's own hit does not answer its callers", async () => {
+  const { here, sleep, within } = caches();
+  const call = here.getOrSet('a', async () => {
+    await here.set('a', 'in');
+    const inner = await here.getOrSet('a', fail);
+    await sleep(10);
+    return `${inner} out`;
+  });
+  expect(await within(100, call)).toBe('in out');
 });
 
 it('a loader may use its own key', async () => {
