@@ -2,11 +2,25 @@
  * Makes `Date` and `Math.random()` deterministic while a command runs, for the helpers and libraries that
  * it calls. Commands are synchronous, so no other code sees the replacements. Code that keeps one, such as
  * a module that a command loads, gets the real values from it afterwards.
+ *
+ * The same replacement of `Date` shows whether a live query reads the clock.
  */
 import type { CommandScope } from './context.ts';
 
 /** Set while a command runs. */
 let running: CommandScope | undefined;
+
+let clockReads = 0;
+
+export function noteClockRead(): void {
+  clockReads++;
+}
+
+/** Counts a read of the clock. Undefined unless a command runs. */
+function commandTimeMs(): number | undefined {
+  noteClockRead();
+  return running?.timeMs;
+}
 
 /** False with `--frozen-intrinsics`. */
 export const canReplaceGlobals = (): boolean => !Object.isFrozen(Math);
@@ -17,42 +31,62 @@ function replacing<Original extends object>(make: (original: Original) => Origin
   return (original: Original): Original => made.getOrInsertComputed(original, make);
 }
 
-const nowOf = replacing<() => number>((now) => () => running?.timeMs ?? now());
+const nowOf = replacing<() => number>((now) => () => commandTimeMs() ?? now());
 const randomOf = replacing<() => number>((random) => () => running?.mathRandom() ?? random());
 const dateOf = replacing<DateConstructor>(
   (date) =>
     new Proxy(date, {
-      construct: (target, input, newTarget) =>
-        Reflect.construct(
-          target,
-          running && input.length === 0 ? [running.timeMs] : input,
-          newTarget,
-        ),
-      apply: (target) => (running ? new target(running.timeMs).toString() : target()),
+      construct(target, input, newTarget) {
+        const timeMs = input.length === 0 ? commandTimeMs() : undefined;
+        return Reflect.construct(target, timeMs === undefined ? input : [timeMs], newTarget);
+      },
+      apply(target) {
+        const timeMs = commandTimeMs();
+        return timeMs === undefined ? target() : new target(timeMs).toString();
+      },
       get: (target, name) => (name === 'now' ? nowOf(target.now) : Reflect.get(target, name)),
     }),
 );
 
 export function withCommandGlobals<Result>(scope: CommandScope, run: () => Result): Result {
   if (!canReplaceGlobals()) return run();
-  const [outer, date, { random }] = [running, Date, Math];
+  const [outer, { random }] = [running, Math];
+  running = scope;
+  Math.random = randomOf(random);
+  try {
+    return withReplacedDate(run);
+  } finally {
+    running = outer;
+    Math.random = random;
+  }
+}
+
+/** Calls `run`, which gets the real time. If reads cannot be seen, it counts as having read the clock. */
+export function watchingClock<Result>(run: () => Result): {
+  result: Result;
+  hasReadClock: boolean;
+} {
+  if (!canReplaceGlobals()) return { result: run(), hasReadClock: true };
+  const before = clockReads;
+  const result = withReplacedDate(run);
+  return { result, hasReadClock: clockReads !== before };
+}
+
+function withReplacedDate<Result>(run: () => Result): Result {
+  const date = Date;
   // `date` may be a proxy, whose `now` must not end up in the class itself.
   const { prototype } = date;
   const dateClass = prototype.constructor as DateConstructor;
   const { now } = dateClass;
-  running = scope;
   globalThis.Date = dateOf(date);
   // For code that has kept `Date`, and for tests like `value.constructor === Date`.
   dateClass.now = nowOf(now);
   prototype.constructor = Date;
-  Math.random = randomOf(random);
   try {
     return run();
   } finally {
-    running = outer;
     globalThis.Date = date;
     dateClass.now = now;
     prototype.constructor = dateClass;
-    Math.random = random;
   }
 }

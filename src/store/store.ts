@@ -9,6 +9,7 @@ import { checkNumber, durationMsMax } from '../base/check-number.ts';
 import type { QuorateError } from '../base/errors.ts';
 import { readOptions, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
+import { noteClockRead } from '../machine/command-globals.ts';
 import type { MachineDefinition } from '../machine/definition.ts';
 import type { CommandTable, StateShape } from '../machine/shape.ts';
 import type { SessionFile } from '../ports/session-file.ts';
@@ -761,6 +762,7 @@ export class Store extends Keyspace<string> {
 
   /** Returns the current time on the store's clock, which is virtual for `memoryStore()`. */
   now(): Date {
+    noteClockRead();
     return new Date(this.#core.client.clock.wallMs());
   }
 

@@ -60,7 +60,8 @@ describe('a live query', () => {
 
   it('runs again every ten seconds while it has viewers, so it follows the clock', async () => {
     const t = rig();
-    const isOpen = vi.fn(() => t.now() < 25_000);
+    const closesMs = t.store.now().getTime() + 25_000;
+    const isOpen = vi.fn(() => t.store.now().getTime() < closesMs);
     const shop = await t.store.machine(
       'm',
       machine({ state: {}, commands: {}, queries: { isOpen } }),
@@ -78,6 +79,26 @@ describe('a live query', () => {
     expect(isOpen).toHaveBeenCalledTimes(5);
     await t.pass(7 * 86_400_000);
     expect(isOpen.mock.calls.length).toBeLessThan(2_000);
+  });
+
+  const { Date: KeptDate } = globalThis;
+  it.each<[string, () => unknown, number]>([
+    ['Date.now()', () => Date.now(), 30],
+    ['new Date()', () => new Date(), 30],
+    ['Date()', () => Date(), 30],
+    ['now() of a kept Date', () => KeptDate.now(), 30],
+    ['a given date', () => new Date(Date.parse('2020-01-01')), 1],
+    ['nothing', () => 1, 1],
+  ])('that reads %s runs at its interval while idle', async (_, read, runs) => {
+    const t = rig();
+    const query = vi.fn(read);
+    const definition = machine({ state: {}, commands: {}, queries: { query } });
+    watch((await t.store.machine('m', definition)).live.query());
+    for (const _ of numbers(299)) await t.pass(1_000);
+    expect(query).toHaveBeenCalledTimes(runs);
+    await t.pass(1_000);
+    expect(query).toHaveBeenCalledTimes(runs + 1);
+    expect(Date).toBe(KeptDate);
   });
 
   it('follows a read set that moves, and one that is too large to keep', async () => {

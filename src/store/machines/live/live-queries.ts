@@ -7,8 +7,10 @@ import { headKey } from '../layout.ts';
 import { type LiveOwner, LiveQuery, type RunQuery } from './live-query.ts';
 import type { LiveTasks } from './live-tasks.ts';
 
-/** A query may read the clock, so it also runs at this interval. */
-const refreshMs = 10_000;
+/** How often a query that has read the clock runs. */
+const clockRefreshMs = 10_000;
+/** Any query may depend on something that cannot be observed, such as a variable or another clock. */
+const refreshMs = 300_000;
 
 export class LiveQueries implements LiveOwner {
   readonly tasks: LiveTasks;
@@ -32,7 +34,7 @@ export class LiveQueries implements LiveOwner {
   open(id: string, run: RunQuery): LiveQuery {
     if (!this.#byId.has(id)) this.#byId.set(id, new LiveQuery(this, id, run));
     this.copy.onChange = this.#invalidate;
-    this.#cancelRefresh ??= this.tasks.every(refreshMs, () => this.#invalidateAll());
+    this.#cancelRefresh ??= this.#startRefreshing();
     return this.#byId.get(id)!;
   }
 
@@ -66,6 +68,18 @@ export class LiveQueries implements LiveOwner {
     if (!isReloaded) return this.#invalidate(headKey);
     this.copy.onChange = this.#invalidate;
     this.#invalidateAll();
+  }
+
+  #startRefreshing(): Cancel {
+    const refresh = (intervalMs: number, hasReadClock: boolean): Cancel =>
+      this.tasks.every(intervalMs, () => {
+        for (const query of this.#byId.values())
+          if (query.hasReadClock === hasReadClock) query.invalidate();
+      });
+    const cancels = [refresh(clockRefreshMs, true), refresh(refreshMs, false)];
+    return () => {
+      for (const cancel of cancels) cancel();
+    };
   }
 
   #invalidateAll(): void {

@@ -1,5 +1,6 @@
 /** One query with one input, which runs again when a key that it read changes. Its viewers share its runs. */
 import { equalBytes } from '../../../base/compare-bytes.ts';
+import { watchingClock } from '../../../machine/command-globals.ts';
 import { freezeValue } from '../../../machine/frozen-value.ts';
 import { encodeValue } from '../../../machine/value-writer.ts';
 import type { ByteString } from '../../../primitives/byte-string.ts';
@@ -41,6 +42,8 @@ export class LiveQuery implements LiveTask {
   failure: { readonly error: unknown } | undefined;
   /** Whether a run is due. */
   isStale = false;
+  /** Whether its latest run has read `Date` or `store.now()`. */
+  hasReadClock = false;
   readonly #owner: LiveOwner;
   readonly #run: RunQuery;
   readonly #viewers = new Set<QueryViewer>();
@@ -75,7 +78,8 @@ export class LiveQuery implements LiveTask {
     const reads = new ReadSet(copy);
     this.isStale = false;
     try {
-      const value = this.#run(copy, reads);
+      const { result: value, hasReadClock } = watchingClock(() => this.#run(copy, reads));
+      this.hasReadClock = hasReadClock;
       const encoded = encodeValue(value);
       const last = this.result;
       if (last === undefined || !equalBytes(encoded, last.encoded))
