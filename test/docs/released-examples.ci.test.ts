@@ -13,7 +13,7 @@ const breaks: Readonly<Record<string, string>> = {};
 
 /** What the services print that have no `// =>` comment. */
 const firstLines: Readonly<Record<string, string>> = {
-  'README.md:17': 'a sent a mail to ada',
+  'README.md:19': 'a sent a mail to ada',
   'docs/guides/getting-started.md:33': 'tick 1 from a',
 };
 

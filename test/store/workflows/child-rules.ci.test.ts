@@ -46,11 +46,6 @@ it.each<[string, (t: Rig) => unknown, { result?: string; failure?: string }]>([
     (t) => t.cancel('k', 'c'),
     coded('item-cancelled', `${subject} was cancelled`),
   ],
-  [
-    'a result that was not kept',
-    (t) => t.completeChild(''),
-    coded('answer-not-kept', `${subject} has completed, but its result was too large or not JSON`),
-  ],
 ])(
   'a parent is woken and its invoke() step stores the outcome when its child ends with %s',
   (_, end, outcome) => {
@@ -65,6 +60,21 @@ it.each<[string, (t: Rig) => unknown, { result?: string; failure?: string }]>([
     expect(t.item('k', 'c')!.parents).toBeUndefined();
   },
 );
+
+it("a child's result that was not kept is unstorable, and before level 0.10 a failure", () => {
+  const text = `${subject} has completed, but its result was too large or not JSON`;
+  const outcomes = [new Rig(), new Rig('release-0.10')].map((t) => {
+    t.invoke('k');
+    t.suspend(ref('k'));
+    t.completeChild('');
+    const { state, steps } = t.a();
+    return { state, exact: steps![0]!.exact, failure: steps![0]!.failure };
+  });
+  expect(outcomes).toEqual([
+    { state: 'waiting', exact: JSON.stringify(['Unstorable', text]) },
+    { state: 'waiting', ...coded('answer-not-kept', text) },
+  ]);
+});
 
 it("a parent's invoke() step fails with step-limit when the child's result would exceed the parent's size limit", () => {
   const t = new Rig();

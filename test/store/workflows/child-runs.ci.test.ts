@@ -144,7 +144,11 @@ describe('run.invoke() in a parent workflow', () => {
   it.each<[string, string, Parameters<typeof running>[0]]>([
     ['itself', 'step-limit', (run, { flow }) => run.invoke('self', flow, 0, { id: 'a' })],
     ['queue', 'invalid-config', (run) => run.invoke('typo', 'child' as never, 0)],
-    ['too large', 'answer-not-kept', (run, { child }) => run.invoke('huge', child, 300_000)],
+    [
+      'too large',
+      'answer-not-kept',
+      async (run, { child }) => Object(await run.invoke('huge', child, 300_000)).length,
+    ],
     [
       'does not fit',
       'step-limit',

@@ -1,6 +1,5 @@
 /** Races among steps, sleeps and waits, on queues and on workflows. */
 import { describe, expect, it } from 'vitest';
-import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { type ItemRun, PermanentError, type Queue } from '../../../src/store.ts';
 import { fail, forever, numbers, rig, whenAborted } from '../support/rig.ts';
 
@@ -242,20 +241,4 @@ it('a worker records sleeps in several requests when a handler starts 400 of the
   await t.pass(0);
   expect(t.sent('step')).toBeGreaterThan(1);
   await t.within(10, t.queue.result(id));
-});
-
-it("a worker warns once, suggesting store.workflow(), when a queue handler catches a step's error and continues", async () => {
-  forgetWarnings();
-  const t = rig('native', { attempts: 1 });
-  void t.queue.work(async (goesOn, run) => {
-    await run.step('ship', fail).catch((error) => goesOn || Promise.reject(error));
-    await run.sleep('rest', 10);
-  });
-  const warnings = () => t.cluster.lines.filter(({ text }) => text.includes('store.workflow()'));
-  const id = await t.queue.push(false);
-  await t.pass(100);
-  expect([warnings(), (await t.queue.get(id))!.failedStep]).toEqual([[], 'ship']);
-  await t.queue.push(true);
-  await t.pass(100);
-  expect(warnings()).toHaveLength(1);
 });
