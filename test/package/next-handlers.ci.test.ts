@@ -135,20 +135,6 @@ describe.each(['page', 'fetch'] as const)('a %s on disk', (kind) => {
     await b.revalidate(['tag']);
     expect(await added({ disk: earlier.disk }).found(kind, 'key', ['tag', 'new'])).toBe('miss');
   });
-
-  test('is a miss until the store has opened, unless it has no tags', async () => {
-    const { a, added, pass, cluster } = replicas();
-    await a.load(kind);
-    await a.load('page', 'untagged', []);
-    const opened = Promise.withResolvers<Store>();
-    const starting = added({ disk: a.disk, open: () => opened.promise });
-    expect(await starting.found('page', 'untagged', [])).toBe('fresh');
-    await cluster.within(250, starting.refresh());
-    expect(await starting.found(kind)).toBe('miss');
-    opened.resolve(cluster.open());
-    await pass(1);
-    expect(await starting.found(kind)).toBe('fresh');
-  });
 });
 
 test.each(['tag', '_N_T_/layout'])(
@@ -400,7 +386,7 @@ test('a new replica lists every page of the tags, and tags of one slot share a k
   expect(await added({ disk: a.disk }).found('page')).toBe('miss');
   const range = { end: keyBytes('quorate/next0'), countOnly: true };
   const { count } = await other.core.client.range(rangeRequest(keyBytes('quorate/next/'), range));
-  expect(count).toBe(1 + new Set(tags.map((tag) => slotOf(idOf(tag)))).size);
+  expect(count).toBe(2 + new Set(tags.map((tag) => slotOf(idOf(tag)))).size);
 });
 
 test("Next's own table of tags is bounded", async () => {

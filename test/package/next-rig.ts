@@ -27,6 +27,10 @@ export interface Read {
 export interface ReplicaOptions extends Partial<SharedTagsInit> {
   /** The folder of an earlier replica. */
   readonly disk?: string;
+  /** When the build began. Null stands for one without `withQuorate()`. */
+  readonly builtMs?: number | null;
+  readonly wrapsNext?: boolean;
+  readonly memoryBytes?: number;
 }
 
 const stateful = /server[\\/]lib[\\/](incremental-cache|cache-handlers)[\\/]/;
@@ -47,7 +51,13 @@ export function nextReplica(
   { project, scratch }: { readonly project: string; readonly scratch: string },
   cluster: VirtualCluster,
   store: Store,
-  { disk = mkdtempSync(join(scratch, 'disk-')), ...init }: ReplicaOptions = {},
+  {
+    disk = mkdtempSync(join(scratch, 'disk-')),
+    builtMs = 0,
+    wrapsNext = true,
+    memoryBytes = 2 ** 20,
+    ...init
+  }: ReplicaOptions = {},
 ) {
   const require = freshNext(project);
   const { IncrementalCache } = require('next/dist/server/lib/incremental-cache/index.js');
@@ -64,14 +74,18 @@ export function nextReplica(
     detached: AsyncLocalStorage.snapshot(),
   };
   const shared = new SharedTags({ ...defaults, ...init });
-  const Handler = sharedHandler(next, shared, `process ${++processes}`);
+  const Handler = sharedHandler(next, shared, {
+    processId: `process ${++processes}`,
+    wrapsNext,
+    buildBeganMs: () => builtMs ?? undefined,
+  });
   const previewProps = { previewModeId: 'id' };
   const request = (CurCacheHandler: unknown = Handler) =>
     new IncrementalCache({
       fs: nodeFs,
       flushToDisk: true,
       serverDistDir: join(disk, 'server'),
-      maxMemoryCacheSize: 2 ** 20,
+      maxMemoryCacheSize: memoryBytes,
       requestHeaders: {},
       previewProps,
       prerenderManifest: { routes: {}, dynamicRoutes: {}, notFoundRoutes: [] },
@@ -120,6 +134,10 @@ export function nextReplica(
     read,
     found: async (...args: Parameters<typeof read>) => (await read(...args)).found,
     load: async (...args: Parameters<typeof read>) => (await read(...args)).store(),
+    /** Leaves an entry on the disk as `next build` does. */
+    async prerender(kind: Kind, tags = ['tag']): Promise<void> {
+      await (await read(kind, 'key', tags, request(next.FileSystemCache))).store();
+    },
     /** Next calls both interfaces for one revalidation. */
     async revalidate(tags: string[], durations?: { expire?: number }): Promise<void> {
       const calls = [Handler.updateTags(tags, durations), request().revalidateTag(tags, durations)];

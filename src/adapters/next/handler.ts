@@ -2,6 +2,8 @@
  * Next's two cache interfaces in one export: the class is a `cacheHandler`, and its static methods are one of the
  * `cacheHandlers`. Next's own caches hold the entries, and `tag-times.ts` decides which of them may be served.
  */
+import { notConfigured } from './config.ts';
+import { guardJobs } from './job-guard.ts';
 import type {
   Durations,
   FileCache,
@@ -11,17 +13,33 @@ import type {
   FunctionEntry,
   GetContext,
   NextModules,
+  SetContext,
 } from './next-modules.ts';
 import { RequestCalls } from './request-calls.ts';
 import { RunningLoads } from './running-loads.ts';
 import type { SharedTags } from './shared-tags.ts';
+import type { Origin, Position } from './tag-times.ts';
 
 /**
  * Next stamps a page or a `fetch` when it is stored, which hides a revalidation during its load. So we add when
  * the load began, to the part that Next keeps whole in memory and on disk: a `fetch`'s value, a page's `cacheControl`.
  */
 interface Marked {
-  readonly quorateLoad?: { readonly by: string; readonly beganMs: number };
+  readonly quorateLoad?: LoadStart & { readonly by: string };
+}
+
+interface LoadStart {
+  readonly beganMs: number;
+  /** For other processes on the same disk. Release 0.9 wrote none. */
+  readonly position?: Position | undefined;
+}
+
+export interface HandlerInit {
+  /** Differs for every process that may have written to the same disk. */
+  readonly processId: string;
+  readonly wrapsNext: boolean;
+  /** Undefined if the build was made without `withQuorate()`. */
+  buildBeganMs(serverDistDir: string): number | undefined;
 }
 
 export interface Handler extends FunctionCache {
@@ -45,24 +63,39 @@ export function unsharedHandler(next: NextModules) {
   );
 }
 
-/** @param processId differs for every process that may have written to the same disk */
-export function sharedHandler(next: NextModules, tags: SharedTags, processId: string): Handler {
-  const { nowMs } = tags;
+export function sharedHandler(next: NextModules, tags: SharedTags, init: HandlerInit): Handler {
+  const { nowMs, times } = tags;
+  const { processId, wrapsNext } = init;
+  const startNow = (): LoadStart => ({ beganMs: nowMs(), position: times.position });
+  let builtMs: number | undefined;
   /** Only the class is told the size, and a request constructs it before it calls a function. */
   let bytesMax = bytesMaxDefault;
-  const functions = functionHandler(next, tags, () => bytesMax);
+  const functions = functionHandler(next, tags, wrapsNext, () => bytesMax);
+
+  function originOf({ value, cacheControl, lastModified }: FileEntry): Origin {
+    const isFetch = value?.kind === 'FETCH';
+    const load = ((isFetch ? value : cacheControl) as Marked | undefined)?.quorateLoad;
+    if (load?.by === processId) return { by: 'this process', beganMs: load.beganMs };
+    if (load !== undefined) return { by: 'another process', position: load.position };
+    // A volume can keep the `fetch` cache of an earlier build.
+    return { by: 'the build', beganMs: isFetch && lastModified < builtMs! ? 0 : builtMs! };
+  }
 
   /** Next constructs it for each request. */
   class QuorateCacheHandler {
     readonly #files: FileCache;
-    readonly #createdMs = nowMs();
+    readonly #created = startNow();
     /** By key, the first `get()` that no `set()` has followed. A load begins after it. */
-    readonly #readMs = new Map<string, number>();
+    readonly #reads = new Map<string, LoadStart>();
+    /** The keys of entries that were served before the tags were known, and must stay. */
+    readonly #unchecked = new Set<string>();
     #refreshed: Promise<void> | undefined;
     /** Resolves when the request's revalidations so far are acknowledged, or the store is late. */
     revalidated: Promise<unknown> | undefined;
 
     constructor(context: FileCacheContext) {
+      builtMs ??= init.buildBeganMs(context.serverDistDir);
+      if (builtMs === undefined) throw notConfigured();
       this.#files = new next.FileSystemCache(context);
       bytesMax = context.maxMemoryCacheSize ?? bytesMax;
       void tags.open();
@@ -76,21 +109,26 @@ export function sharedHandler(next: NextModules, tags: SharedTags, processId: st
     async get(key: string, context: GetContext): Promise<FileEntry | null> {
       const entry = await this.#files.get(key, context);
       const names = tagsOf(entry, context);
-      if (entry !== null && names.length === 0) return entry;
+      if (context.kind === 'PAGES' || (entry !== null && names.length === 0)) return entry;
       await this.refresh();
-      this.#readMs.getOrInsert(key, nowMs());
+      this.#reads.getOrInsert(key, startNow());
       if (entry === null) return null;
-      const marked = entry.value?.kind === 'FETCH' ? entry.value : entry.cacheControl;
-      const load = (marked as Marked | undefined)?.quorateLoad;
-      const verdict = tags.times.judge(names, load?.by === processId ? load.beganMs : 0);
+      const verdict = times.judge(names, originOf(entry));
       if (verdict.is === 'stale') return asStale(next, entry, verdict.tag, verdict.sinceMs);
-      return verdict.is === 'fresh' ? entry : null;
+      if (verdict.is !== 'unchecked') return verdict.is === 'fresh' ? entry : null;
+      this.#unchecked.add(key);
+      // With its real age, Next might render it again for every request.
+      return { ...(wrapsNext ? entry : withNoStore(entry)), lastModified: nowMs() };
     }
 
-    set(key: string, value: FileEntry['value'], context: { cacheControl?: object }): Promise<void> {
-      const beganMs = this.#readMs.get(key) ?? this.#createdMs;
-      this.#readMs.delete(key);
-      const mark: Marked = { quorateLoad: { by: processId, beganMs } };
+    async set(key: string, value: FileEntry['value'], context: SetContext): Promise<void> {
+      const { beganMs, position } = this.#reads.get(key) ?? this.#created;
+      this.#reads.delete(key);
+      if (this.#unchecked.delete(key)) return;
+      // Only this process knows whether the load has joined a call that a revalidation overtook.
+      const verdict = times.judge(tagsOf({ value }, context), { by: 'this process', beganMs });
+      const shared = verdict.is === 'fresh' ? position : undefined;
+      const mark: Marked = { quorateLoad: { by: processId, beganMs, position: shared } };
       if (value?.kind === 'FETCH') return this.#files.set(key, { ...value, ...mark }, context);
       const cacheControl = context.cacheControl && { ...context.cacheControl, ...mark };
       return this.#files.set(key, value, { ...context, ...(cacheControl && { cacheControl }) });
@@ -110,12 +148,19 @@ export function sharedHandler(next: NextModules, tags: SharedTags, processId: st
 }
 
 /** The handler of `'use cache'`. */
-function functionHandler(next: NextModules, tags: SharedTags, bytesMax: () => number) {
+function functionHandler(
+  next: NextModules,
+  tags: SharedTags,
+  wrapsNext: boolean,
+  bytesMax: () => number,
+) {
   let created: FunctionCache | undefined;
   const entries = () => (created ??= next.createDefaultCacheHandler(bytesMax()));
   const loads = new RunningLoads(tags.times);
-  const { workAsyncStorage: storage } = next;
+  const storage = wrapsNext ? next.workAsyncStorage : undefined;
   tags.onStart(() => {
+    if (storage === undefined) return;
+    guardJobs(storage);
     const run = storage.run.bind(storage);
     storage.run = (work, ...rest) => {
       if (work) work.completedCacheInvocations ??= new RequestCalls(work, tags, loads);
@@ -124,16 +169,19 @@ function functionHandler(next: NextModules, tags: SharedTags, bytesMax: () => nu
   });
   return {
     async get(key: string, softTags: readonly string[]): Promise<FunctionEntry | undefined> {
-      const found = storage.getStore()?.completedCacheInvocations;
+      const found = storage?.getStore()?.completedCacheInvocations;
       const calls = found instanceof RequestCalls ? found : undefined;
       calls?.lead(key);
       // With a `cacheHandler()` for each of Next's options, the calls may belong to another one.
       await (calls?.tags === tags ? calls : tags).refresh();
       const entry = await entries().get(key, softTags);
       if (entry === undefined) return undefined;
-      const verdict = tags.times.judge([...entry.tags, ...softTags], entry.timestamp);
+      const verdict = tags.times.judge([...entry.tags, ...softTags], {
+        by: 'this process',
+        beganMs: entry.timestamp,
+      });
       if (verdict.is === 'stale') return { ...entry, revalidate: -1 };
-      return verdict.is === 'fresh' ? entry : undefined;
+      return verdict.is === 'expired' ? undefined : entry;
     },
     async set(key: string, pending: Promise<FunctionEntry>): Promise<void> {
       await entries().set(key, pending);
@@ -159,13 +207,26 @@ function asStale(next: NextModules, entry: FileEntry, tag: string, sinceMs: numb
   return { ...entry, lastModified: Math.min(entry.lastModified, stale - 1) };
 }
 
+/** Where `next-server.ts` cannot set the header. Next leaves it out of the response to a prefetch. */
+function withNoStore(entry: FileEntry): FileEntry {
+  const { value } = entry;
+  if (value?.headers === undefined) return entry;
+  return {
+    ...entry,
+    value: { ...value, headers: { ...value.headers, 'cache-control': 'no-store' } },
+  };
+}
+
 /** Next adds to its table, and never removes. No verdict depends on it. */
 function trimManifest({ tagsManifest }: NextModules): void {
   if (tagsManifest.size >= manifestTagsMax) tagsManifest.clear();
 }
 
 /** A page has its tags in a header. Those of a `fetch` come with the read. */
-function tagsOf(entry: FileEntry | null, { tags = [], softTags = [] }: GetContext): string[] {
+function tagsOf(
+  entry: Pick<FileEntry, 'value'> | null,
+  { tags = [], softTags = [] }: GetContext,
+): string[] {
   const header = entry?.value?.headers?.['x-next-cache-tags'];
   return typeof header === 'string' ? header.split(',') : [...tags, ...softTags];
 }

@@ -16,6 +16,22 @@ const ttlMs = 3_600_000;
 /** Limits the writes while revalidations keep coming, or a full store keeps no entry. */
 const renewalPauseMs = 100;
 
+const cacheOf = (store: Store, readLeases: boolean): SharedCache<number> =>
+  store.sharedCache('quorate-next', json<number>(), { readLeases });
+
+async function withdrawFrom(cache: SharedCache<number>): Promise<void> {
+  await cache.invalidate({ tags }).catch((error: unknown) => {
+    // Nobody holds a lease on plain etcd.
+    if (!hasCode(error, 'native-store-required')) throw error;
+  });
+}
+
+const writerCaches = new WeakMap<Store, SharedCache<number>>();
+
+/** {@link LeasedCheck.withdraw} for a writer that serves no requests. */
+export const withdrawLeases = (store: Store): Promise<void> =>
+  withdrawFrom(writerCaches.getOrInsertComputed(store, () => cacheOf(store, false)));
+
 export class LeasedCheck {
   readonly #core: Core;
   readonly #cache: SharedCache<number>;
@@ -28,7 +44,7 @@ export class LeasedCheck {
 
   constructor(store: Store, readLeases: boolean, catchUp: () => Promise<void>) {
     this.#core = store.core;
-    this.#cache = store.sharedCache('quorate-next', json<number>(), { readLeases });
+    this.#cache = cacheOf(store, readLeases);
     this.#key = randomId(this.#core.client.backend.random);
     this.#catchUp = catchUp;
   }
@@ -47,11 +63,8 @@ export class LeasedCheck {
   }
 
   /** Every writer calls it, because another replica may have the option. */
-  async withdraw(): Promise<void> {
-    await this.#cache.invalidate({ tags }).catch((error: unknown) => {
-      // Nobody holds a lease on plain etcd.
-      if (!hasCode(error, 'native-store-required')) throw error;
-    });
+  withdraw(): Promise<void> {
+    return withdrawFrom(this.#cache);
   }
 
   async #renew(): Promise<void> {

@@ -15,16 +15,22 @@ export interface FileEntry {
 }
 
 export interface GetContext {
+  readonly kind?: string;
   readonly tags?: readonly string[];
   readonly softTags?: readonly string[];
 }
 
+export interface SetContext extends GetContext {
+  readonly cacheControl?: object;
+}
+
 export interface FileCache {
   get(key: string, context: GetContext): Promise<FileEntry | null>;
-  set(key: string, value: FileEntry['value'], context: { cacheControl?: object }): Promise<void>;
+  set(key: string, value: FileEntry['value'], context: SetContext): Promise<void>;
 }
 
 export interface FileCacheContext {
+  readonly serverDistDir: string;
   readonly maxMemoryCacheSize?: number;
 }
 
@@ -47,11 +53,13 @@ export interface CallResult {
 /** The state of a request. */
 export interface WorkStore {
   readonly pendingCacheInvocations?: Map<string, Promise<CallResult>>;
+  pendingRevalidatedTags?: unknown[];
   completedCacheInvocations?: Map<string, Promise<CallResult>>;
 }
 
 interface WithHandler {
   readonly incrementalCache: {
+    readonly requestHeaders?: object;
     /** Ours, unless the application uses Quorate only for `'use cache'`. */
     readonly cacheHandler: { refresh?(): Promise<void>; readonly revalidated?: unknown };
   };
@@ -64,7 +72,17 @@ export interface ResponseCache {
   revalidate(key: string, ...rest: unknown[]): Promise<unknown>;
 }
 
+export interface NextResponse {
+  readonly headersSent: boolean;
+  setHeader(name: string, value: string): unknown;
+}
+
 export interface RouteModule {
+  prepare(
+    request: { readonly headers: object },
+    response: NextResponse | null,
+    ...rest: unknown[]
+  ): unknown;
   getResponseCache(request: unknown): ResponseCache;
   /** Only a route handler has it. */
   handle?(request: unknown, context: { readonly renderOpts: WithHandler }): Promise<unknown>;
@@ -88,8 +106,10 @@ export interface NextModules {
   /**
    * Makes `cacheHandlers.default` the `cacheHandler` too, in the way of hosting platforms. Next would import
    * one that its configuration names three times for each request.
+   *
+   * @param handler takes the place of `cacheHandlers.default`, which then needs no private module
    */
-  shareDefaultHandler(): void;
+  shareDefaultHandler(handler?: object): void;
   /** The prototype. Loading it changes the process's globals, so only a process that runs it may ask. */
   server(): NextServer;
   /** Checks what no module exports. Only the build can, because standalone output lacks these files. */
@@ -103,13 +123,18 @@ const usedNames = {
     'pendingCacheInvocations',
     'pendingCompletion',
   ],
-  'route-modules/route-module': ['getResponseCache'],
+  'route-modules/route-module': ['getResponseCache', 'prepare(req, res'],
+  'web/spec-extension/revalidate': ['pendingRevalidatedTags.push'],
   'route-modules/app-route/module': ['async handle'],
   'load-components': ['routeModule'],
   'next-server': ['isAppPath'],
 };
 
-const supported = 'Next.js 16.5 or a later 16';
+const supported = 'Next.js 16.5 or later';
+/** Even without the wrapping, the handler is made of these. */
+const essential = /^lib\/(incremental-cache|cache-handlers)\//;
+const wayOut =
+  ', or pass `wrapNext: false` to cacheHandler(). A request may then share a load that began before a revalidation';
 
 /** @throws QuorateError `invalid-config` if Next is missing, or has changed one of them */
 export function nextModules(load: (name: string) => unknown): NextModules {
@@ -120,7 +145,9 @@ export function nextModules(load: (name: string) => unknown): NextModules {
   const [major, minor] = version.split('.').map(Number);
   if (major < 16 || (major === 16 && minor < 5)) throw unsupported(`found ${version}: upgrade it`);
   const changed = (name: string, file: string) =>
-    unsupported(`${version} has changed ${name} in ${file}.js: upgrade Quorate`);
+    unsupported(
+      `${version} has changed ${name} in ${file}.js: upgrade Quorate${essential.test(file) ? '' : wayOut}`,
+    );
   const read = <Found>(file: string, name: string, isValid: (found: never) => boolean): Found => {
     const found = Object(load(`next/dist/server/${file}.js`))[name];
     if (isValid(found as never)) return found;
@@ -141,15 +168,21 @@ export function nextModules(load: (name: string) => unknown): NextModules {
       (found: unknown) => typeof found === 'function' && isCache(found(0)),
     ),
     tagsManifest: read('lib/incremental-cache/tags-manifest.external', 'tagsManifest', isCache),
-    workAsyncStorage: read('app-render/work-async-storage.external', 'workAsyncStorage', (found) =>
-      has(found, 'run', 'getStore'),
-    ),
-    shareDefaultHandler() {
-      const entries = read<() => Iterable<[string, unknown]> | undefined>(
-        'use-cache/handlers',
-        'getCacheHandlerEntries',
-        (found) => typeof found === 'function',
+    get workAsyncStorage() {
+      return read<NextModules['workAsyncStorage']>(
+        'app-render/work-async-storage.external',
+        'workAsyncStorage',
+        (found) => has(found, 'run', 'getStore'),
       );
+    },
+    shareDefaultHandler(handler) {
+      const entries = handler
+        ? () => Object.entries({ default: handler })
+        : read<() => Iterable<[string, unknown]> | undefined>(
+            'use-cache/handlers',
+            'getCacheHandlerEntries',
+            (found) => typeof found === 'function',
+          );
       const symbol = Symbol.for('@next/cache-handlers');
       const platform = Reflect.get(globalThis, symbol) ?? {};
       Reflect.set(globalThis, symbol, platform);
@@ -162,8 +195,8 @@ export function nextModules(load: (name: string) => unknown): NextModules {
         return made(found, options).cacheHandler instanceof Probe;
       });
       use(() => {
-        for (const [kind, handler] of entries() ?? [])
-          if (kind === 'default' && typeof handler === 'function') return handler;
+        for (const [kind, each] of entries() ?? [])
+          if (kind === 'default' && typeof each === 'function') return each;
         return undefined;
       });
     },

@@ -1,12 +1,15 @@
 /** What no handler can do, and so is wrapped around Next's server: its pages' joins, a route's response, and its exit. */
 import type { Clock } from '../../ports/clock.ts';
 import { waitAtMost } from '../../ports/sleep.ts';
-import type { NextServer, ResponseCache, RouteModule } from './next-modules.ts';
+import type { NextResponse, NextServer, ResponseCache, RouteModule } from './next-modules.ts';
 import { RunningLoads } from './running-loads.ts';
 import type { TagTimes } from './tag-times.ts';
 
 /** Otherwise a refresh that hangs would hold up its page for ever, once the old entry has expired. */
 const joinableMs = 5_000;
+
+/** By their requests' headers, the responses that began before the tags were known. */
+const earlyResponses = new WeakMap<object, NextResponse>();
 
 /** @param prototype of Next's server. @param beforeExit delays the end of its `close()` */
 export function wrapServer(
@@ -24,7 +27,11 @@ export function wrapServer(
     const route = found?.components.routeModule;
     // Pages of the Pages Router have no tags, so they never wait.
     if (!page.isAppPath || route === undefined || !isNew(route)) return found;
-    const { getResponseCache } = route;
+    const { getResponseCache, prepare } = route;
+    route.prepare = (request, response, ...rest) => {
+      if (!times.isKnown && response) earlyResponses.set(request.headers, response);
+      return prepare.call(route, request, response, ...rest);
+    };
     route.getResponseCache = (request) => {
       const cache = getResponseCache.call(route, request);
       if (isNew(cache)) guardJoins(cache, times, clock);
@@ -46,6 +53,7 @@ function guardJoins(cache: ResponseCache, times: TagTimes, clock: Pick<Clock, 'a
   let { arrivals } = times;
   cache.get = async (key, render, context) => {
     if (key) await context.incrementalCache.cacheHandler.refresh?.();
+    if (key && !times.isKnown) forbidStoring(context.incrementalCache.requestHeaders);
     // A read stays joinable during its render. Waiting for that would hold up a page that may be served stale.
     if (arrivals !== times.arrivals) cache.getBatcher.pending.clear();
     arrivals = times.arrivals;
@@ -60,6 +68,12 @@ function guardJoins(cache: ResponseCache, times: TagTimes, clock: Pick<Clock, 'a
     renders.add(key, waitAtMost(clock, joinableMs, rendered).then(withdraw));
     return rendered;
   };
+}
+
+/** The page may have been revalidated, so no CDN or browser may keep it. */
+function forbidStoring(requestHeaders: object | undefined): void {
+  const response = requestHeaders && earlyResponses.get(requestHeaders);
+  if (response?.headersSent === false) response.setHeader('Cache-Control', 'no-store');
 }
 
 /** Next would send a route handler's response first. */

@@ -3,6 +3,7 @@
  *
  * The store is `responsive` until a check takes too long. It is then `late`, and nothing waits for it until a
  * check in the background succeeds. So an outage delays a request once, however many entries it reads.
+ * A new replica has no tags to go by, so its first requests wait longer.
  */
 
 import { wrongValue } from '../../base/known-options.ts';
@@ -33,6 +34,7 @@ const checkSlices = 8;
 /** While the cluster responds to reads, a write may still wait for a disk or a lease. */
 const acknowledgementSlices = 80;
 const reopenMs = 5_000;
+const startMsMax = 10_000;
 
 export class SharedTags {
   readonly times: TagTimes;
@@ -41,6 +43,8 @@ export class SharedTags {
   #state: 'responsive' | 'late' = 'responsive';
   #opened: Promise<StoredTags> | undefined;
   #stored: StoredTags | undefined;
+  /** Resolves when the tags are known, or requests no longer wait for them. */
+  #started: Promise<unknown> | undefined;
   readonly #setups: (() => void)[] = [];
   /** By slot, which bounds it. */
   readonly #unsent = new Map<number, Revalidation>();
@@ -68,7 +72,21 @@ export class SharedTags {
 
   /** Resolves once `times` has every acknowledged revalidation, or the store is late. */
   refresh(): Promise<void> {
-    return this.#init.detached(() => this.#await((stored) => stored.check()));
+    return this.#init.detached(() => (this.times.isKnown ? this.#check() : this.#start()));
+  }
+
+  #check(): Promise<void> {
+    return this.#await((stored) => stored.check());
+  }
+
+  async #start(): Promise<void> {
+    this.#started ??= waitAtMost(
+      this.#init.clock,
+      startMsMax,
+      this.open().then(({ listed }) => listed),
+    );
+    await this.#started;
+    if (this.times.isKnown) await this.#check();
   }
 
   /** Takes effect here at once. Resolves when it is acknowledged, or the store is late. */
@@ -144,10 +162,7 @@ export class SharedTags {
         this.#stored = new StoredTags(store, this.times, readLeases);
         return this.#stored;
       } catch (err) {
-        logger.error(
-          { err },
-          'could not open the store, so Next.js caches nothing with tags; retrying',
-        );
+        logger.error({ err }, 'could not open the store, so Next.js may serve old data; retrying');
       }
       await sleep(clock, reopenMs);
     }

@@ -1,35 +1,40 @@
 /**
- * The revalidations in the store. Each overwrites the key of its slot, and the head in the same write, so it
- * needs no read and may be repeated. A watch that has reached the head's revision has seen them all.
+ * The revalidations in the store. Each overwrites the key of its slot, and the head in the same write.
+ * A watch that has reached the head's revision has seen them all.
  */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { prefixEnd } from '../../base/compare-bytes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
-import { getKey, write } from '../../primitives/keys.ts';
-import { hasCode } from '../../store/backends/calls/failures.ts';
+import { getKey } from '../../primitives/keys.ts';
 import { keyBytes } from '../../store/backends/key-layout.ts';
 import { eraOf } from '../../store/keys/seen-history.ts';
 import { Feed } from '../../store/local/feed.ts';
-import { writePastQuota } from '../../store/local/past-quota.ts';
 import type { Core } from '../../store/runtime/core.ts';
-import { partsOf } from '../../store/shared-cache/parts.ts';
 import type { Store } from '../../store/store.ts';
+import { DateMarks } from './date-marks.ts';
 import { LeasedCheck } from './leased-check.ts';
-import { bytesOf, head, keyOf, parse, type Revalidation, wholeSlot } from './revalidation.ts';
+import { putRevalidations } from './put-revalidations.ts';
+import {
+  head,
+  parseWithHistory,
+  type Revalidation,
+  type Written,
+  wholeSlot,
+} from './revalidation.ts';
 import type { TagTimes } from './tag-times.ts';
 
 const range = { key: keyBytes(head), rangeEnd: prefixEnd(keyBytes(head))! };
-/** etcd's transactions take 128 operations. */
-const writtenAtOnce = 50;
-/** One after another, a burst of tags would hold up the revalidations behind it for seconds. */
-const writesInFlight = 20;
 const listedAtOnce = 1_000;
 const checkMsMax = 2_000;
 
 export class StoredTags {
   readonly core: Core;
   readonly #times: TagTimes;
+  readonly #marks: DateMarks;
+  readonly #listed = Promise.withResolvers<void>();
+  /** Resolves once the tags are known. */
+  readonly listed = this.#listed.promise;
   readonly #leased: LeasedCheck;
   readonly #readLeases: boolean;
   /** `#times` has every revalidation up to this revision. */
@@ -37,10 +42,12 @@ export class StoredTags {
   #advanced = new CancelController();
   /** The build precedes every restore, so a new process starts from 0 too. */
   #era = 0;
+  #history: string | undefined;
 
   constructor(store: Store, times: TagTimes, readLeases: boolean) {
     this.core = store.core;
     this.#times = times;
+    this.#marks = new DateMarks(this.core);
     this.#readLeases = readLeases;
     this.#leased = new LeasedCheck(store, readLeases, () => this.catchUp());
     const feed: Feed = new Feed(this.core.client, {
@@ -49,7 +56,7 @@ export class StoredTags {
       staleMs: 10_000,
       action: "follow Next.js's revalidations",
       reset: ({ revision }) => this.#list(revision),
-      apply: ({ kv }) => this.#note(kv, false),
+      apply: ({ kv }) => this.#noteChange(kv),
       onApplied: () => this.#advance(feed.applied),
     });
     feed.start();
@@ -66,7 +73,7 @@ export class StoredTags {
     return client.retry({ timeoutMs: checkMsMax }, async (limits) => {
       const known = this.#applied;
       const { value, revision } = await executor.run(getKey, head, limits);
-      if (revision < known) this.#times.expireAll();
+      if (revision < known) this.#times.expireAll(Infinity);
       if (known >= 0) this.#noteEra(revision);
       while (this.#applied < (value?.[0] ?? 0) && !limits.signal?.aborted)
         await new Promise((resolve) => whenFired([this.#advanced, limits.signal], resolve));
@@ -78,8 +85,7 @@ export class StoredTags {
     const { client, logger } = this.core;
     const task = { action: 'send a revalidation of Next.js' };
     try {
-      for (const writes of partsOf(partsOf(revalidations, writtenAtOnce), writesInFlight))
-        await Promise.all(writes.map((each) => client.supervise(task, () => this.#put(each))));
+      await putRevalidations(this.core, revalidations, (put) => client.supervise(task, put));
       await client.supervise(task, () => this.#leased.withdraw());
     } catch (err) {
       logger.error(
@@ -89,48 +95,69 @@ export class StoredTags {
     }
   }
 
-  async #put(revalidations: readonly Revalidation[]): Promise<void> {
-    const args = { changes: { puts: [head, ...revalidations.map(keyOf)] } };
-    const values = [new Uint8Array(), ...revalidations.map(bytesOf)];
-    try {
-      await this.core.executor.run(write, args, {}, values);
-    } catch (error) {
-      if (!hasCode(error, 'no-space')) throw error;
-      await writePastQuota(this.core, head, args, values, {});
-    }
-  }
-
   async #list(revision: number): Promise<void> {
     const options = { end: range.rangeEnd, limit: listedAtOnce, revision };
-    this.#times.beginListing();
+    const isRepeat = this.#applied >= 0;
+    this.#times.position = undefined;
+    this.#marks.clear();
     for (let from = range.key; ;) {
       const { kvs, more } = await this.core.client.page(rangeRequest(from, options));
-      // A key that was overwritten no longer shows its earlier revalidations.
-      for (const kv of kvs) this.#note(kv, kv.version > 1);
+      for (const kv of kvs) this.#noteListed(kv);
       if (!more) break;
       from = Uint8Array.of(...kvs.at(-1)!.key, 0);
     }
-    this.#times.endListing();
     // The watch has lost its history, perhaps to a new cluster that lacks some revalidations.
-    if (this.#applied >= 0) this.#times.expireAll();
+    if (isRepeat) this.#times.expireAll(this.#history === this.#historyNow() ? -1 : Infinity);
     this.#noteEra(revision);
     this.#advance(revision);
+    this.#times.endListing();
+    this.#listed.resolve();
   }
 
-  /** A restore may have lost revalidations that were acknowledged. */
+  /** A recovery may have lost any revalidation, so it counts as one of everything. */
   #noteEra(revision: number): void {
-    if (eraOf(revision) !== this.#era) this.#times.expireAll();
-    this.#era = eraOf(revision);
+    const era = eraOf(revision);
+    if (era === this.#era) return;
+    this.#era = era;
+    this.#locate(this.#applied);
+    this.#times.expireAll(this.#marks.beganMs(era) ?? Infinity);
+    this.#marks.complete(revision);
   }
 
-  #note(kv: KeyValue, isWholeSlot: boolean): void {
-    if (kv.key.length === head.length) return;
-    const revalidation = parse(kv);
-    this.#times.note(isWholeSlot ? wholeSlot(revalidation.slot) : revalidation);
+  #noteListed(kv: KeyValue): void {
+    if (kv.key.length === head.length || this.#marks.note(kv)) return;
+    const stored = parseWithHistory(kv);
+    const placeOf = (each: Written) => ({
+      revision: each.revision,
+      dateMs: this.#marks.dateOf(each),
+    });
+    if (stored.earlier) this.#times.note(wholeSlot(stored.slot), placeOf(stored.earlier));
+    this.#times.note(stored, placeOf(stored.written));
+  }
+
+  /** This build began before any change that its replica watches, whatever the clocks say. */
+  #noteChange(kv: KeyValue): void {
+    if (kv.key.length === head.length || this.#marks.note(kv)) return;
+    const stored = parseWithHistory(kv);
+    this.#marks.expect(stored.written);
+    this.#times.note(stored, { revision: kv.modRevision, dateMs: Infinity });
+  }
+
+  #historyNow(): string | undefined {
+    const beganMs = this.#marks.beganMs(this.#era);
+    return beganMs === undefined ? undefined : `${this.#era}@${beganMs}`;
+  }
+
+  #locate(revision: number): void {
+    const history = this.#historyNow();
+    this.#history = history;
+    this.#times.position = history === undefined ? undefined : { history, revision };
   }
 
   #advance(revision: number): void {
     const waiting = this.#advanced;
+    this.#locate(revision);
+    this.#marks.complete(revision);
     this.#applied = revision;
     this.#advanced = new CancelController();
     waiting.fire(undefined);

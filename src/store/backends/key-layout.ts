@@ -23,7 +23,7 @@
  * | `quorate/queue/NAME/worker/…` | the id of the item that a worker has claimed |
  * | `quorate/outbox/NAME/receipt/…` | the rows that one write has pushed; `…/lead/…` as for locks |
  * | `quorate/unhandled/NAME/HASH…` | the copy of an event; see `workflows/event-copies.ts` |
- * | `quorate/next/`, `quorate/next/SLOT` | the revalidations of Next.js; see `adapters/next/revalidation.ts` |
+ * | `quorate/next/`, `quorate/next/…` | the revalidations of Next.js, and their dates; see `adapters/next/revalidation.ts` |
  * | `quorate/socket.io/TOPIC/SERVER/…` | as for locks; exists while that server is alive |
  * | `quorate/turn/counter/NAME/LEASE`, `…/limit/…` | a starved writer's yield request |
  * | `quorate/receipt/LEASE/N` | the last write of a process, so that none takes effect twice |

@@ -157,6 +157,7 @@ async function attempt(
     clock: core.clock,
     start: { client: core.client, revision: held.fencingToken },
     job: handlerContext.current.work?.job,
+    isOnce: true,
   });
   const context = { work: call, signals: signal.nest(passed) };
   const runsAgain = (): boolean =>

@@ -19,6 +19,8 @@ export interface WorkInit {
   readonly id?: string;
   /** The outermost work around a `once()`. */
   readonly job?: Work | undefined;
+  /** A `once()` is part of its caller, which may be a request. */
+  readonly isOnce?: boolean;
   readonly isWorkflow?: boolean;
   /** Whether its attempt is still open. Default: until the handler settles. */
   isRunning?(): boolean;

@@ -1,24 +1,24 @@
 /** The parts of `quorate/next` that need no Next.js. test/package/next-handlers.ci.test.ts has the others. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { guardJobs } from '../../../src/adapters/next/job-guard.ts';
 import {
+  type NextModules,
   type NextServer,
   nextModules,
   type RouteModule,
+  type WorkStore,
 } from '../../../src/adapters/next/next-modules.ts';
 import { NextRequests } from '../../../src/adapters/next/next-requests.ts';
 import { wrapServer } from '../../../src/adapters/next/next-server.ts';
 import { idOf, merged, parse, slotOf, wholeSlot } from '../../../src/adapters/next/revalidation.ts';
 import { exactTagsMax, TagTimes } from '../../../src/adapters/next/tag-times.ts';
 import type { KeyValue } from '../../../src/mvcc/request.ts';
-import { cacheHandler, withQuorate } from '../../../src/next.ts';
+import { cacheHandler, revalidate, withQuorate } from '../../../src/next.ts';
 import { ForeignServer } from '../../../src/platform/http/foreign-server.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { keyBytes } from '../../../src/store/backends/key-layout.ts';
@@ -41,10 +41,7 @@ test("withQuorate() sets every handler, and keeps the application's options", ()
     cacheHandlers: { own: '/own.js', default: module, remote: module },
     compiler: { removeConsole: true, runAfterProductionCompile: expect.any(Function) },
     serverExternalPackages: ['pg', 'quorate'],
-    outputFileTracingIncludes: {
-      '/**': ['./fonts/*', ...[0, 1].map(() => expect.any(String))],
-      '/a': ['./a'],
-    },
+    outputFileTracingIncludes: given.outputFileTracingIncludes,
   });
 });
 
@@ -56,30 +53,15 @@ test.each([
   ['left out', () => withQuorate({ cacheHandlers: { remote: '/other.js' } }, module)],
   ['a function', () => cacheHandler({} as never)],
   ['readLease', () => cacheHandler(memoryStore, { readLease: true } as never)],
+  ['a store', () => revalidate({} as never, { tags: ['a'] })],
+  ['`tags` or `paths`', () => revalidate(memoryStore(), {})],
+  ['tags', () => revalidate(memoryStore(), { tags: 'a' as never })],
+  ['starts with', () => revalidate(memoryStore(), { paths: ['blog'] })],
+  ["'page' or 'layout'", () => revalidate(memoryStore(), { paths: ['/blog/[slug]'] })],
+  ['staleMs', () => revalidate(memoryStore(), { tags: ['a'], staleMs: -1 })],
   ['install it', () => cacheHandler(memoryStore)],
 ])('a wrong setup throws, and says "%s"', async (advice, call) => {
   await rejects(call, 'invalid-config', advice);
-});
-
-test("the build checks the module's export, and runs the application's own hook", async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-next-'));
-  vi.stubEnv('NEXT_PHASE', undefined);
-  onTestFinished(() => {
-    vi.unstubAllEnvs();
-    rmSync(folder, { recursive: true });
-  });
-  const compiler = { runAfterProductionCompile: vi.fn() };
-  const build = (name: string, source: string) => {
-    const file = join(folder, `${name}.mjs`);
-    writeFileSync(file, source);
-    return withQuorate({ compiler }, file).compiler.runAfterProductionCompile(name);
-  };
-  const advice = 'the result of cacheHandler()';
-  await rejects(() => build('none', 'export function store() {}'), 'invalid-config', advice);
-  await rejects(() => build('store', 'export default function () {}'), 'invalid-config', advice);
-  await build('handler', 'export default class { static updateTags() {} }');
-  expect(compiler.runAfterProductionCompile.mock.calls).toEqual([['handler']]);
-  expect(process.env.NEXT_PHASE).toBe('phase-production-build');
 });
 
 const registered = Symbol.for('@next/cache-handlers');
@@ -125,6 +107,7 @@ test.each([
     );
     next.shareDefaultHandler();
     next.server();
+    void next.workAsyncStorage;
   }
   start(intact);
   await rejects(() => start({ ...intact, ...changed }), 'invalid-config', name);
@@ -136,6 +119,41 @@ test('the build rejects a Next.js whose source lacks a name that we use', async 
   );
   const check = () => next.checkSources(() => 'workStore.completedCacheInvocations');
   await rejects(check, 'invalid-config', 'pendingCacheInvocations in use-cache/use-cache-wrapper');
+  await rejects(check, 'invalid-config', 'wrapNext: false');
+});
+
+test('without the wrapping, no wrapped module is loaded', () => {
+  onTestFinished(() => void Reflect.deleteProperty(globalThis, registered));
+  const wrapped = /work-async-storage|response-cache|use-cache|next-server/;
+  const next = nextModules((path) =>
+    wrapped.test(path) ? {} : Object.entries(intact).find(([end]) => path.endsWith(end))![1],
+  );
+  class Handler {}
+  next.shareDefaultHandler(Handler);
+  expect(Reflect.get(globalThis, registered).FetchCache).toBe(Handler);
+});
+
+test("Next's revalidations throw in a job that a request's worker runs, but not in its once()", async () => {
+  const storage = new AsyncLocalStorage<WorkStore>();
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  guardJobs(storage as NextModules['workAsyncStorage']);
+  const revalidateTag = (tag: string) => {
+    const request = storage.getStore()!;
+    request.pendingRevalidatedTags ??= [];
+    if (request.pendingRevalidatedTags.findIndex((each) => Object.is(each, tag)) < 0)
+      request.pendingRevalidatedTags.push(tag);
+  };
+  const request: WorkStore = {};
+  const imports = store.queue('imports', undefined, { attempts: 1 });
+  await storage.run(request, async () => {
+    await store.once('key', () => revalidateTag('tag'));
+    imports.work(() => revalidateTag('tag'));
+  });
+  await expect(imports.result(await imports.push(1))).rejects.toThrow(
+    'revalidate() of quorate/next',
+  );
+  expect(request.pendingRevalidatedTags).toEqual(['tag']);
 });
 
 /** A route of a server that Quorate has wrapped. */
@@ -175,6 +193,21 @@ test('a request catches up before it may join the read of a page', async () => {
   expect(await read(() => delay(1).then(() => times.note(wholeSlot(1))))).toBe('new');
 });
 
+test('a page that is served before the tags are known may not be stored', async () => {
+  const [pending, get] = [new Map(), async () => 'page'];
+  const pages = { getBatcher: { pending }, revalidateBatcher: { pending }, get, revalidate: get };
+  const { route, times } = await wrappedRoute({ getResponseCache: () => pages, prepare() {} });
+  async function headersWith(refresh: () => Promise<void>) {
+    const [headers, setHeader] = [{}, vi.fn()];
+    route.prepare({ headers }, { headersSent: false, setHeader });
+    const incrementalCache = { requestHeaders: headers, cacheHandler: { refresh } };
+    await route.getResponseCache({}).get('/page', undefined, { incrementalCache });
+    return setHeader.mock.calls;
+  }
+  expect(await headersWith(async () => {})).toEqual([['Cache-Control', 'no-store']]);
+  expect(await headersWith(async () => times.endListing())).toEqual([]);
+});
+
 test('requests wait for an overtaken render, but share a new one if it hangs', async () => {
   const pending = new Map<string, Promise<unknown>>();
   const revalidate = (key: string, render: unknown) =>
@@ -200,10 +233,11 @@ test('a tag that leaves the table still expires what is older, and only that', (
   const note = (id: number, deadlineMs: number) => times.note({ slot: slotOf(id), id, deadlineMs });
   times.endListing();
   note(idOf('old'), Number.POSITIVE_INFINITY);
-  expect(times.judge(['old'], 5).is).toBe('stale');
+  const judge = (beganMs: number) => times.judge(['old'], { by: 'this process', beganMs }).is;
+  expect(judge(5)).toBe('stale');
   nowMs = 20;
   for (let id = 0; id < exactTagsMax; id++) note(id, 0);
-  expect([5, 15].map((beganMs) => times.judge(['old'], beganMs).is)).toEqual(['expired', 'fresh']);
+  expect([5, 15].map(judge)).toEqual(['expired', 'fresh']);
 });
 
 test('unsent revalidations of a tag keep the earlier deadline', () => {
