@@ -7,9 +7,9 @@ import { idOf, merged, type Revalidation, slotOf } from './revalidation.ts';
 
 /** What `revalidate()` revalidates. */
 export interface RevalidateOptions {
-  /** As for Next's `revalidateTag()`. */
+  /** As for Next's `revalidateTag()`. Default: none. */
   readonly tags?: readonly string[] | undefined;
-  /** As for Next's `revalidatePath()`. A pattern, such as `/blog/[slug]`, needs its `type`. */
+  /** As for Next's `revalidatePath()`. A pattern, such as `/blog/[slug]`, needs its `type`. Default: none. */
   readonly paths?:
     | readonly (string | { readonly path: string; readonly type: 'page' | 'layout' })[]
     | undefined;
