@@ -98,7 +98,7 @@ describe("the build's page", () => {
       ) => Promise<never>;
       vi.spyOn(client.backend, 'call').mockImplementation(async (name, request, ...rest) =>
         name === 'range'
-          ? raised(await call(name, { ...request, revision: 0 }, ...rest))
+          ? raised(await call(name, { ...Object(request), revision: 0 }, ...rest))
           : call(name, request, ...rest),
       );
       return store;

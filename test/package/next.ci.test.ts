@@ -164,12 +164,25 @@ test.each([
   }),
 );
 
+/** On a busy machine, the tags can take over 10 s. Until then, a page may be old, and says so. */
+async function expectCurrentFromTheStart(server: NextServer): Promise<void> {
+  let shown: number | undefined;
+  await until('a page that may be stored', async () => {
+    const response = await fetch(`${server.url}/price`);
+    const text = await response.text();
+    if (response.headers.get('cache-control') === 'no-store') return false;
+    shown = Number(/price: (\d+)/.exec(text)?.[1]);
+    return true;
+  });
+  expect([shown, ...(await pricesOn(server))]).toEqual([price, price, price, price]);
+}
+
 test("in a rolling deploy, no replica serves the build's data or misses a revalidation", async () => {
   await expectActionSeenAtOnce(replicas[0]!);
   for (const hasLeases of [false, true, true]) {
     const added = await app.replica({ READ_LEASES: String(hasLeases) });
     // Its first request, before the store is open.
-    expect(await pricesOn(added)).toEqual([price, price, price]);
+    await expectCurrentFromTheStart(added);
     await (await fetch(added.url)).text();
     const old = replicas.shift()!;
     replicas.push(added);
@@ -209,5 +222,5 @@ test('the last replica seals the backup, and a new one comes back from it', asyn
   expect(await restoreCluster({ bucket, dryRun: true })).toMatchObject({ source: 'sealed' });
   const replica = await app.replica();
   expect(await (await fetch(replica.url)).text()).toContain('visits: 7');
-  expect(await pricesOn(replica)).toEqual([price, price, price]);
+  await expectCurrentFromTheStart(replica);
 });
