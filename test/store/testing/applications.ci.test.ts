@@ -243,6 +243,7 @@ it('an outbox', () => {
       check({ outcomes }) {
         for (const to of confirmed(outcomes)) expect(ledger.count(to), to).toBe(1);
         expect(table.rows).toEqual([]);
+        return true;
       },
     }),
   );
