@@ -26,6 +26,8 @@ const proxies = new WeakMap<object, object>();
 const callbacks = new WeakMap<Caller, WeakMap<Callable, Callable>>();
 const callsWhileDead = new WeakMap<Caller, number>();
 const callsWhileDeadMax = 10_000;
+/** The paths of the calls of fakes that are on the stack. */
+const running: string[] = [];
 
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 const isObject = (value: unknown): value is object => Object(value) === value;
@@ -77,7 +79,16 @@ function callFake(fake: Callable, self: unknown, args: unknown[], path: string):
   const call = stage.begin(caller, 'outside', `outside: ${path}`, line, statementOf(args));
   if (caller.killed.aborted) return noReply(caller);
   const given = args.map((arg) => argumentOf(caller, arg, path));
-  const result = stage.world.enter(() => Reflect.apply(fake, self, given));
+  let result: unknown;
+  running.push(path);
+  try {
+    result = stage.world.enter(() => Reflect.apply(fake, self, given));
+  } catch (error) {
+    if (caller.killed.aborted) return noReply(caller);
+    throw error;
+  } finally {
+    running.pop();
+  }
   if (tagOf(result) === 'Promise')
     return replyLater(caller, call, result as Promise<unknown>, path);
   if (stage.reach(caller, call, 'after') === 'lost-reply') throw lostReply(path);
@@ -129,12 +140,20 @@ function argumentOf(caller: Caller, given: unknown, path: string): unknown {
     // A transaction's `tx` is a handle too. Otherwise a crashed instance could go on using it.
     const handles = args.map((arg) => resultOf(arg, path));
     const result = caller.enter(() => Reflect.apply(callback, self, handles));
-    return tagOf(result) === 'Promise' ? whileAlive(caller, result as Promise<unknown>) : result;
+    if (tagOf(result) === 'Promise') return whileAlive(caller, result as Promise<unknown>);
+    if (!caller.killed.aborted) return result;
+    // It has returned with half of its calls made, so the fake must not commit.
+    if (isRunning(path)) throw new CallerDied(`${caller.name} has crashed`);
+    return whileAlive(caller, never());
   };
   return callbacks
     .getOrInsertComputed(caller, () => new WeakMap())
     .getOrInsertComputed(given as Callable, (callback) => new Proxy(callback, { apply }));
 }
+
+/** Whether the call that took a callback is on the stack, or a function that it returned. An `emit()` is neither. */
+const isRunning = (path: string): boolean =>
+  running.some((each) => each === path || each.startsWith(`${path}()`));
 
 /** Settles like an instance's callback, or rejects when the instance dies, so that the fake can roll back. */
 function whileAlive(caller: Caller, pending: Promise<unknown>): Promise<unknown> {

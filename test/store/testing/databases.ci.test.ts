@@ -66,6 +66,71 @@ it.each([true, false])(
   },
 );
 
+it.each(['now', 'wrapped', 'later'] as const)(
+  'a crash in a synchronous callback rolls its transaction back (%s)',
+  async (style) => {
+    let rows: string[] = [];
+    const now = (work: () => void) => {
+      const before = [...rows];
+      try {
+        work();
+      } catch (error) {
+        rows = before;
+        throw error;
+      }
+    };
+    const db = {
+      insert: (row: string) => void rows.push(row),
+      now,
+      wrapped: (work: () => void) => () => now(work),
+      async later(work: () => void) {
+        await Promise.resolve();
+        const before = [...rows];
+        await Promise.try(work).catch(() => (rows = before));
+      },
+    };
+    const { faults } = await simulateStore({
+      calls: 1,
+      faults: ['crash'],
+      beforeRun: () => (rows = []),
+      start(_, { outside }) {
+        const sql = outside(db);
+        const write = () => void ['order', 'outbox'].map((row) => sql.insert(row));
+        return style === 'wrapped' ? sql.wrapped(write) : () => sql[style](write);
+      },
+      workload: ({ app }) => app(),
+      check: () => rows.length % 2 === 0,
+    });
+    expect(faults.crash).toBeGreaterThan(3);
+  },
+);
+
+it('a crash in a listener does not keep an event from the later ones', async () => {
+  let listeners: (() => void)[] = [];
+  let [sent, delivered] = [0, 0];
+  const bus = {
+    on: (listener: () => void) => void listeners.push(listener),
+    acknowledge() {},
+    emit() {
+      sent++;
+      for (const listener of listeners) listener();
+      delivered++;
+    },
+  };
+  await simulateStore({
+    calls: 1,
+    faults: ['crash'],
+    beforeRun: () => (listeners = []),
+    start(_, { outside }) {
+      const remote = outside(bus);
+      remote.on(() => remote.acknowledge());
+      return remote;
+    },
+    workload: ({ app }) => app.emit(),
+  });
+  expect(delivered).toBe(sent);
+});
+
 it('onCrash() runs when an instance dies, and its code does not go on', async () => {
   let open = new Set<string>();
   await simulateStore({
