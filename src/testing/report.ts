@@ -17,7 +17,7 @@ const leakAdvice =
 
 /**
  * Undefined if the run may have failed only because its polling was slowed down.
- * @param first the seed's run without faults, if that has passed
+ * @param first a run without faults that has passed
  */
 export async function failureOf(
   failed: Run,

@@ -29,7 +29,7 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
   const faults: Partial<Record<StoreFaultKind, number>> = {};
   let runs = 0;
   let skippedPoints = 0;
-  /** The seed's run without faults, once it has passed. */
+  /** The latest run without faults that has passed, which may be the previous seed's. */
   let firstRun: Run | undefined;
   let slowsPolling = true;
   let firstError: unknown;
@@ -53,7 +53,6 @@ export async function simulateSeeds(settings: Settings): Promise<StoreSimulation
     slowsPolling = true;
     const random = new SeededRandom(seed);
     const clean = { scenario: random.uint32(), calls: settings.calls ?? callsDefault, faults: [] };
-    firstRun = undefined;
     firstRun = await play(clean, seed);
     const { combination, firstCrashes, outsideCrashes, ...single } = phasesOf(
       clean,

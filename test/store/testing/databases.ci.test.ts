@@ -198,6 +198,25 @@ it('names state outside start(), instead of the handler that waits for it', asyn
   expect(report!.text).not.toContain('handler');
 });
 
+it('names state outside start() that first shows in the next seed', async () => {
+  let runs = 0;
+  const simulate = (seeds: number, runsMax: number) =>
+    simulateStore({
+      calls: 1,
+      seeds,
+      faults: [],
+      beforeRun: () => runs++,
+      start(store) {
+        void store.queue('q').work(() => (runs > runsMax ? new Promise(() => {}) : undefined));
+        return store.queue('q');
+      },
+      workload: ({ app }) => app.push(1),
+    });
+  const perSeed = (await simulate(1, Infinity)).runs;
+  const report = await reportOf(simulate(2, runs + perSeed));
+  expect(report).toMatchObject({ seed: 2, message: expect.stringContaining('outside start()') });
+});
+
 it("a trace names the application's calls, and leaves out idle timers", async () => {
   const report = await reportOf(
     simulateStore({
