@@ -69,7 +69,7 @@ export function addToTraces(build: NextBuild, isStandalone: boolean): void {
     throw new QuorateError('file-not-found', text);
   }
   if (isStandalone && written.length === 0) {
-    const text = `could not add Quorate to the standalone output, because Next.js has not written ${traces[0]}`;
+    const text = `could not add Quorate to the standalone output, because Next.js has not written ${traces[0]}: upgrade Quorate, or build without \`output: 'standalone'\``;
     throw new QuorateError('file-not-found', text);
   }
   packages.files.push(path.join(distDir, 'server', recordName));

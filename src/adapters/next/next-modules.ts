@@ -144,9 +144,9 @@ export function nextModules(load: (name: string) => unknown): NextModules {
   if (version === '') throw unsupported('found none: install it');
   const [major, minor] = version.split('.').map(Number);
   if (major < 16 || (major === 16 && minor < 5)) throw unsupported(`found ${version}: upgrade it`);
-  const changed = (name: string, file: string) =>
+  const changed = (name: string, file: string, hasWayOut = !essential.test(file)) =>
     unsupported(
-      `${version} has changed ${name} in ${file}.js: upgrade Quorate${essential.test(file) ? '' : wayOut}`,
+      `${version} has changed ${name} in ${file}.js: upgrade Quorate${hasWayOut ? wayOut : ''}`,
     );
   const read = <Found>(file: string, name: string, isValid: (found: never) => boolean): Found => {
     const found = Object(load(`next/dist/server/${file}.js`))[name];
@@ -191,8 +191,13 @@ export function nextModules(load: (name: string) => unknown): NextModules {
       class Probe {}
       use(() => Probe);
       const options = { requestHeaders: {}, previewProps: {}, prerenderManifest: {} };
-      read('lib/incremental-cache/index', 'IncrementalCache', (found) => {
-        return made(found, options).cacheHandler instanceof Probe;
+      const file = 'lib/incremental-cache/index';
+      read(file, 'IncrementalCache', (found) => {
+        const cache = made(found, options);
+        if (cache !== undefined) return cache.cacheHandler instanceof Probe;
+        // That it needs other options does not show that it ignores the handler.
+        if (handler === undefined) throw changed('IncrementalCache', file, true);
+        return true;
       });
       use(() => {
         for (const [kind, each] of entries() ?? [])
@@ -202,7 +207,7 @@ export function nextModules(load: (name: string) => unknown): NextModules {
     },
     server() {
       read('response-cache/index', 'default', (found) => {
-        const cache = made(found, { route: 'image' });
+        const cache = made(found, { route: 'image' }) ?? {};
         const tables = [cache.getBatcher?.pending, cache.revalidateBatcher?.pending];
         return has(cache, 'get', 'revalidate') && tables.every((each) => each instanceof Map);
       });
@@ -219,6 +224,11 @@ export function nextModules(load: (name: string) => unknown): NextModules {
   };
 }
 
+/** Undefined if the constructor no longer accepts these options. */
 function made(found: unknown, options: object) {
-  return typeof found === 'function' ? Reflect.construct(found, [options]) : {};
+  try {
+    return typeof found === 'function' ? Reflect.construct(found, [options]) : {};
+  } catch {
+    return undefined;
+  }
 }

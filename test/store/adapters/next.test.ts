@@ -133,6 +133,28 @@ test('without the wrapping, no wrapped module is loaded', () => {
   expect(Reflect.get(globalThis, registered).FetchCache).toBe(Handler);
 });
 
+test.each([
+  ['incremental-cache/index.js', 'IncrementalCache'],
+  ['response-cache/index.js', 'default'],
+])(
+  'if a constructor in %s needs new options, `wrapNext: false` is a way out',
+  async (file, name) => {
+    onTestFinished(() => void Reflect.deleteProperty(globalThis, registered));
+    class Changed {
+      constructor() {
+        throw new TypeError('an option is missing');
+      }
+    }
+    const files = Object.entries({ ...intact, [file]: { [name]: Changed } });
+    const next = nextModules((path) => files.find(([end]) => path.endsWith(end))![1]);
+    const wrap = () => [next.shareDefaultHandler(), next.server()];
+    await rejects(wrap, 'invalid-config', 'wrapNext: false');
+    class Handler {}
+    next.shareDefaultHandler(Handler);
+    expect(Reflect.get(globalThis, registered).FetchCache).toBe(Handler);
+  },
+);
+
 test("Next's revalidations throw in a job that a request's worker runs, but not in its once()", async () => {
   const storage = new AsyncLocalStorage<WorkStore>();
   const store = memoryStore();
