@@ -94,10 +94,11 @@ export function cacheHandler(
   const { readLeases = false, wrapNext = true } = readOptions(options, optionNames);
   if (typeof open !== 'function')
     throw wrongValue('the argument of cacheHandler()', open, 'a function that returns the store');
+  const { NEXT_PHASE, __NEXT_DEV_SERVER, __QUORATE_NEXT_CONFIGURED } = process.env;
+  const isBuild = NEXT_PHASE === 'phase-production-build';
+  if (isBuild && !__QUORATE_NEXT_CONFIGURED) throw notConfigured();
   const next = nextModules(peerPackage);
-  const { NEXT_PHASE, __NEXT_DEV_SERVER } = process.env;
-  if (NEXT_PHASE === 'phase-production-build') {
-    if (!process.env.__QUORATE_NEXT_CONFIGURED) throw notConfigured();
+  if (isBuild) {
     if (wrapNext) next.checkSources(peerText);
     return unsharedHandler(next);
   }

@@ -64,6 +64,15 @@ test.each([
   await rejects(call, 'invalid-config', advice);
 });
 
+test('cacheHandler() throws in a build without withQuorate()', async () => {
+  vi.stubEnv('NEXT_PHASE', 'phase-production-build');
+  vi.stubEnv('__QUORATE_NEXT_CONFIGURED', undefined);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await rejects(() => cacheHandler(memoryStore), 'invalid-config', 'needs withQuorate()');
+  withQuorate({}, module);
+  await rejects(() => cacheHandler(memoryStore), 'invalid-config', 'found none: install it');
+});
+
 const registered = Symbol.for('@next/cache-handlers');
 const cache = { get() {}, set() {} };
 const intact = {
