@@ -3,6 +3,7 @@ import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
+import { partsOf } from '../../src/store/backends/embedded/clustered.ts';
 import {
   type ClusterStoreOptions,
   type OpenStoreOptions,
@@ -244,6 +245,28 @@ test("the runbook's move to another bucket keeps every write, and retires the ol
   expect(await moved.counter('n').get()).toBe(1);
   expect(await token(moved)).toBeGreaterThan(before);
   expect(await rejection(open(on(env.STORE_BUCKET, '3')))).toContain('no cluster.json');
+});
+
+test.each([
+  ['a bucket', ['--without-auth --yes']],
+  ['a directory', ['--out app.backup', 'restore app.backup']],
+])("the runbook's commands turn access control off in %s", async (kind, parts) => {
+  const shell = new Shell();
+  const cluster = kind === 'a bucket' ? { cluster: { bucket: shell.path('bucket') } } : {};
+  const options = (name: string) => ({ name: 'a', dataDir: shell.path(name), ...cluster });
+  const old = await open(options('a'));
+  await old.flush(() => old.counter('n').add());
+  const { kv } = old.served!;
+  await kv.userAdd({ name: 'root', password: '', hashedPassword: '', noPassword: true });
+  await kv.userGrantRole({ user: 'root', role: 'root' });
+  await partsOf(kv).proposer.propose({ type: 'auth', command: { type: 'auth-enable' } }, {});
+  await expect(old.put('k', 'x')).rejects.toMatchObject({ code: 'user-name-empty' });
+  await old.close();
+  for (const part of parts) {
+    const command = printed.runbook(part).replace('s3://my-bucket/shop', './bucket');
+    expect(await shell.run(command.replaceAll('/var/lib/app/', './')), command).toEqual(succeeds);
+  }
+  expect(await count(options('a-restored'))).toBe(2);
 });
 
 test('the commands for fixed members work', async () => {

@@ -191,7 +191,7 @@ describe('close()', () => {
     await occupy(cluster, holder);
     void store!.lock('outer', () => store!.lock(holder.name, () => {}));
     await cluster.pass(100);
-    await cluster.run(store!.close({ graceMs: 30_000 }), 2_000);
+    await cluster.run(store!.close({ graceMs: 30_000, drainMs: 0 }), 2_000);
     expect(await cluster.roles()).toBe('1+0+0');
   });
 });
