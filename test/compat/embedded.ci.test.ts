@@ -51,7 +51,7 @@ async function expectWhole(
     expect(await group.queries.all()).toEqual(inventory);
     // A retry returns the original result and has no effect.
     const session = { client: 'writer', sequence: 2 };
-    expect(await group.commands.put([7, 'again'], { session })).toBe(2);
+    expect(await group.commands.put(values[1], { session })).toBe(2);
     const idempotencyKey = 'drop gone';
     expect(await group.commands.drop('gone', { idempotencyKey })).toBe(true);
     expect(await group.queries.all()).toEqual(inventory);
