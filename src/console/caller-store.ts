@@ -12,7 +12,8 @@ import {
   type Response,
 } from '../primitives/native/protocol.ts';
 import { nativeRequired } from '../primitives/view.ts';
-import { type AttemptLimits, Backend, type BackendCall } from '../store/backends/backend.ts';
+import type { AttemptLimits, Backend, BackendCall } from '../store/backends/backend.ts';
+import { type Defaulted, withDefaults } from '../store/backends/defaults.ts';
 import { kvCalls } from '../store/backends/kv-backend.ts';
 import { Core } from '../store/runtime/core.ts';
 import type { DataContext, StoreCall, StoreCallContext } from './call.ts';
@@ -51,7 +52,7 @@ export async function asCaller(
   }
 }
 
-class CallerBackend extends Backend {
+class CallerBackend extends withDefaults<Defaulted>() implements Backend {
   readonly watch = outOfScope;
   readonly members = outOfScope;
   readonly flush = outOfScope;

@@ -43,10 +43,10 @@ export class SimulatedBackend extends InstanceBackend {
     return 0;
   }
 
-  override renewInBackground(id: bigint): BackgroundRenewal {
+  override readonly renewInBackground = (id: bigint): BackgroundRenewal => {
     this.#lease = id;
     return { ageMs: () => 0, stop: () => this.expireSession() };
-  }
+  };
 
   /** Lets the current session expire, as if its renewals had stopped. */
   expireSession(afterMs = sessionTtlMs): void {

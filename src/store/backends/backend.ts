@@ -21,7 +21,6 @@ import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
-import { nativeRequired } from '../../primitives/view.ts';
 
 /** The timeout and cancellation signal of one attempt. */
 export interface AttemptLimits {
@@ -185,137 +184,82 @@ export function dispatch<Limits = CallLimits>(handlers: CallHandlers<Limits>): B
 
 export type BackendPorts = Pick<Backend, 'clock' | 'random' | 'logger'>;
 
-/** The defaults suit a backend that has no local member and holds no resources. */
-export abstract class Backend {
+export interface Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** How long a long poll may wait on this transport. */
-  readonly pollMs: number = 4_000;
-  /** Whether time passes only when a test advances it. */
-  readonly hasManualClock: boolean = false;
-  /** After this many probes without a use, a local copy probes as rarely as it can. */
-  readonly idleProbesMax: number = Number.POSITIVE_INFINITY;
-
-  constructor({ clock, random, logger }: BackendPorts) {
-    this.clock = clock;
-    this.random = random;
-    this.logger = logger;
-  }
-
-  /** How much time a test is about to skip. */
-  get skipsMs(): number {
-    return 0;
-  }
 
   /**
    * Sends an encoded native request.
    * @throws QuorateError `native-store-required` if the server has none
    */
-  abstract native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
-  abstract readonly call: BackendCall;
-  abstract watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
-  abstract members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
+  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
+  readonly call: BackendCall;
+  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
+  /**
+   * Resolves once every acknowledged write is in the bucket; to false if there is no bucket.
+   * @param canWait whether it may wait up to half a second once the budget of such uploads is spent
+   */
+  flush(limits: AttemptLimits, canWait: boolean): Promise<boolean>;
+  /** The whole state, in the format that restores this kind of cluster. */
+  backup(): AsyncIterable<Uint8Array>;
+  /** How long a long poll may wait on this transport. */
+  readonly pollMs: number;
 
+  // The cluster's state
+
+  members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
   /** Undefined unless the backend logs in to a cluster with access control. */
-  async user(_limits: AttemptLimits): Promise<BackendUser | undefined> {
-    return undefined;
-  }
-
-  /** The local member, if the store is embedded. */
-  get served(): Served | undefined {
-    return undefined;
-  }
-
-  get consoleHost(): ConsoleHost | undefined {
-    return undefined;
-  }
-
-  /** The current revision, if the backend knows it without a request. */
-  get currentRevision(): number | undefined {
-    return undefined;
-  }
-
-  /** How long a closing store waits for each of its last requests. */
-  get farewellMs(): number {
-    return 1_000;
-  }
-
-  /** The name of the member that this process runs, or last ran. */
-  get memberName(): string | undefined {
-    return undefined;
-  }
-
+  user(limits: AttemptLimits): Promise<BackendUser | undefined>;
+  /** The status and roles, if this is a client of a self-managing cluster that has a leader. */
+  clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined>;
+  /** The active alarm, read through etcd's API on a cluster without native store commands. */
+  alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined>;
+  /** The fault of the member in use, if it has one. */
+  fault(limits: AttemptLimits): Promise<MemberFault | undefined>;
   /** Why the cluster cannot commit, as a suffix for error messages; empty if unknown. */
-  get obstacle(): string {
-    return '';
-  }
+  readonly obstacle: string;
+  /** The current revision, if the backend knows it without a request. */
+  readonly currentRevision: number | undefined;
 
-  /** The backend's own Prometheus metrics, if any. */
-  get metricsRegistry(): Registry | undefined {
-    return undefined;
-  }
+  // A member on this host
 
-  /** Tells a virtual clock that work starts which may do real I/O. Call the result when it ends. */
-  expectIo(_work: object | undefined, _timeoutMs: number): (() => void) | undefined {
-    return undefined;
-  }
-
-  /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
-  checkConnected(): void {}
-
+  /** The member, if it runs in this thread. */
+  readonly served: Served | undefined;
+  /** The name of the member that this process runs, or last ran. */
+  readonly memberName: string | undefined;
+  readonly consoleHost: ConsoleHost | undefined;
+  readonly metricsRegistry: Registry | undefined;
+  /** Whether this process's member votes, so that its crash could strand the store. Never rejects. */
+  isNeeded(): Promise<boolean>;
   /** Keeps a lease alive while this thread is blocked, if the backend can. */
-  renewInBackground(_id: bigint, _intervalMs: number): BackgroundRenewal | undefined {
-    return undefined;
-  }
-
+  renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal | undefined;
   /**
    * Asks the member in this process for a read lease, under which it keeps the board current.
    * @returns how long it lasts from before this call; 0 if there is none
    */
-  async leaseReads(_board: BoardMemory): Promise<number> {
-    return 0;
-  }
+  leaseReads(board: BoardMemory): Promise<number>;
 
-  /** The status and roles, if this is a client of a self-managing cluster that has a leader. */
-  async clusterStatus(_limits: AttemptLimits): Promise<ManagedStatus | undefined> {
-    return undefined;
-  }
+  // A virtual clock
 
-  /** The active alarm, read through etcd's API on a cluster without native store commands. */
-  async alarm(_limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
-    return undefined;
-  }
+  /** Whether time passes only when a test advances it. */
+  readonly hasManualClock: boolean;
+  /** After this many probes without a use, a local copy probes as rarely as it can. */
+  readonly idleProbesMax: number;
+  /** How much time a test is about to skip. */
+  readonly skipsMs: number;
+  /** Tells a virtual clock that work starts which may do real I/O. Call the result when it ends. */
+  expectIo(work: object | undefined, timeoutMs: number): (() => void) | undefined;
+  /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
+  checkConnected(): void;
 
-  /** The fault of the member in use, if it has one. */
-  async fault(_limits: AttemptLimits): Promise<MemberFault | undefined> {
-    return undefined;
-  }
-
-  /** The whole state, in the format that restores this kind of cluster. */
-  backup(): AsyncIterable<Uint8Array> {
-    throw nativeRequired('backups');
-  }
-
-  /**
-   * Resolves once every acknowledged write is in the bucket; to false if there is no bucket.
-   * It has no default, because a backend that forgot to relay it would confirm writes that are in no bucket.
-   * @param canWait whether it may wait up to half a second once the budget of such uploads is spent
-   */
-  abstract flush(limits: AttemptLimits, canWait: boolean): Promise<boolean>;
+  // Shutdown
 
   /** Says that the store is closing, so that its member can give its vote away during the drain. */
-  retire(_isRetiring: boolean): void {}
-
-  /** Whether this process's member votes, so that its crash could strand the store. Never rejects. */
-  async isNeeded(): Promise<boolean> {
-    return false;
-  }
-
+  retire(isRetiring: boolean): void;
+  /** How long a closing store waits for each of its last requests. */
+  readonly farewellMs: number;
   /** Calls `listener` once if the backend shuts down by itself. Returns an unsubscribe function. */
-  onEnd(_listener: (error: QuorateError) => void): () => void {
-    return () => {};
-  }
-
-  async close(_options?: BackendCloseOptions): Promise<void> {}
+  onEnd(listener: (error: QuorateError) => void): () => void;
+  close(options?: BackendCloseOptions): Promise<void>;
 }

@@ -13,7 +13,7 @@ import type { Clock } from '../../ports/clock.ts';
 import { whenResolved } from '../../ports/when-resolved.ts';
 import {
   type AttemptLimits,
-  Backend,
+  type Backend,
   type BackendCall,
   type BackendPorts,
   type BackendWatch,
@@ -25,6 +25,7 @@ import {
   type WatchedRange,
   type WatchReceiver,
 } from './backend.ts';
+import { type VirtualClock, withDefaults } from './defaults.ts';
 import { withSpaceMetrics } from './space-metrics.ts';
 
 /** The backend's dependencies. Closing the backend closes `kv` and `member`. */
@@ -39,7 +40,20 @@ export interface KvBackendInit extends BackendPorts {
   readonly connectSuccessors?: (() => Backend | undefined) | undefined;
 }
 
-export class KvBackend extends Backend {
+export class KvBackend
+  extends withDefaults<
+    | VirtualClock
+    | 'pollMs'
+    | 'user'
+    | 'clusterStatus'
+    | 'alarm'
+    | 'consoleHost'
+    | 'renewInBackground'
+    | 'retire'
+    | 'farewellMs'
+  >()
+  implements Backend
+{
   readonly #served: Served;
   readonly #localCall: BackendCall;
   readonly #kv: Kv;
@@ -77,11 +91,11 @@ export class KvBackend extends Backend {
     return this.#successors;
   }
 
-  override get served(): Served {
+  get served(): Served {
     return this.#served;
   }
 
-  override get currentRevision(): number | undefined {
+  get currentRevision(): number | undefined {
     return this.#isCurrent && !this.#member.isClosing ? this.#kv.header().revision : undefined;
   }
 
@@ -126,7 +140,7 @@ export class KvBackend extends Backend {
     };
   }
 
-  override async fault(): Promise<MemberFault | undefined> {
+  async fault(): Promise<MemberFault | undefined> {
     const { quarantines, split } = this.#member.engine;
     if (quarantines.length > 0) {
       const message = `${quarantines.join(', ')} on this member, because its state has diverged: open it with repair: true, or replace it`;
@@ -136,11 +150,11 @@ export class KvBackend extends Backend {
     return clusterFault(this.#member.manager ?? {});
   }
 
-  override get memberName(): string {
+  get memberName(): string {
     return this.#member.name;
   }
 
-  override get obstacle(): string {
+  get obstacle(): string {
     return this.#member.isClosing ? '' : this.#member.engine.obstacle;
   }
 
@@ -153,36 +167,36 @@ export class KvBackend extends Backend {
     });
   }
 
-  override get metricsRegistry(): Registry {
+  get metricsRegistry(): Registry {
     this.#registry ??= withSpaceMetrics(this.#member, this.#kv);
     return this.#registry;
   }
 
-  override backup(): AsyncIterable<Uint8Array> {
+  backup(): AsyncIterable<Uint8Array> {
     return this.#member.backup();
   }
 
-  override async flush({ signal }: AttemptLimits, canWait: boolean): Promise<boolean> {
+  async flush({ signal }: AttemptLimits, canWait: boolean): Promise<boolean> {
     const { manager } = this.#member;
     if (manager === undefined) return false;
     return requestFlush((request) => manager.answer(request.subarray(1)), signal, canWait);
   }
 
-  override async isNeeded(): Promise<boolean> {
+  async isNeeded(): Promise<boolean> {
     return this.#member.manager?.isNeeded === true;
   }
 
-  override async leaseReads(board: BoardMemory): Promise<number> {
+  async leaseReads(board: BoardMemory): Promise<number> {
     return (await this.#leaseHolder?.renew(board)) ?? 0;
   }
 
-  override onEnd(listener: (error: QuorateError) => void): () => void {
+  onEnd(listener: (error: QuorateError) => void): () => void {
     return whenResolved(this.#member.closed, (error) =>
       listener(error ?? new QuorateError('closing', 'the member has closed')),
     );
   }
 
-  override async close(): Promise<void> {
+  async close(): Promise<void> {
     this.#connectSuccessors = undefined;
     await this.#successors?.close();
     await this.#kv.close();

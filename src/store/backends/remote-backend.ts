@@ -18,7 +18,7 @@ import {
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import {
   type AttemptLimits,
-  Backend,
+  type Backend,
   type BackendPorts,
   type BackendWatch,
   clusterFault,
@@ -28,6 +28,7 @@ import {
   type WatchReceiver,
 } from './backend.ts';
 import { hasCode } from './calls/failures.ts';
+import { type LocalMember, type VirtualClock, withDefaults } from './defaults.ts';
 import { etcdCalls } from './etcd/etcd-calls.ts';
 import { RemoteWatches } from './remote-watches.ts';
 import { storeRequestKinds } from './store-calls.ts';
@@ -37,12 +38,17 @@ export interface RemoteBackendInit extends BackendPorts {
   readonly client: Client;
 }
 
-export class RemoteBackend extends Backend {
+export class RemoteBackend
+  extends withDefaults<
+    VirtualClock | LocalMember | 'user' | 'alarm' | 'obstacle' | 'currentRevision' | 'farewellMs'
+  >()
+  implements Backend
+{
   /**
    * How long a long poll may wait. It is short because the client ends an attempt after two
    * seconds.
    */
-  override readonly pollMs = 1_000;
+  readonly pollMs = 1_000;
   readonly #client: Client;
   readonly #closed = new CancelController();
   readonly #watches: RemoteWatches;
@@ -96,7 +102,7 @@ export class RemoteBackend extends Backend {
     }));
   }
 
-  override async clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+  async clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
     return (await this.cluster({ type: 'status', roles: true }, limits).catch(rethrowLost)).managed;
   }
 
@@ -104,7 +110,7 @@ export class RemoteBackend extends Backend {
    * Reports only a split cluster or a stalled backup. A quarantined member rejects requests, so the client uses
    * another.
    */
-  override async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+  async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     const { split, ...problems } = await this.cluster({ type: 'status' }, limits).catch(
       rethrowLost,
     );
@@ -112,11 +118,11 @@ export class RemoteBackend extends Backend {
     return clusterFault(problems);
   }
 
-  override async *backup(): AsyncIterable<Uint8Array> {
+  async *backup(): AsyncIterable<Uint8Array> {
     yield* await this.#client.backup();
   }
 
-  override async flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
+  async flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
     try {
       return await requestFlush(
         (bytes) => this.#request(bytes, limits, 'ordinary'),
@@ -128,7 +134,7 @@ export class RemoteBackend extends Backend {
     }
   }
 
-  override close(): Promise<void> {
+  close(): Promise<void> {
     this.#closed.fire(undefined);
     return this.#client.close();
   }

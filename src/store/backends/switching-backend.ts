@@ -11,23 +11,24 @@ import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { TxnRequest } from '../../mvcc/request.ts';
 import { isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
-import {
-  type AttemptLimits,
+import type {
+  AttemptLimits,
   Backend,
-  type BackendCall,
-  type BackendCloseOptions,
-  type BackendPorts,
-  type BackendWatch,
-  type BackgroundRenewal,
-  type ConsoleHost,
-  type MemberFault,
-  type Served,
-  type StoreMember,
-  type WatchedRange,
-  type WatchReceiver,
+  BackendCall,
+  BackendCloseOptions,
+  BackendPorts,
+  BackendWatch,
+  BackgroundRenewal,
+  ConsoleHost,
+  MemberFault,
+  Served,
+  StoreMember,
+  WatchedRange,
+  WatchReceiver,
 } from './backend.ts';
 import { Deadline, storeClosed } from './calls/deadline.ts';
 import { isQuorateError } from './calls/failures.ts';
+import { type VirtualClock, withDefaults } from './defaults.ts';
 import { LiveRegistry, snapshotOf } from './live-registry.ts';
 import { embeddedMetricNames } from './space-metrics.ts';
 
@@ -54,9 +55,9 @@ export interface SwitchOwner {
   warning?(): string | undefined;
 }
 
-export class SwitchingBackend extends Backend {
+export class SwitchingBackend extends withDefaults<VirtualClock>() implements Backend {
   /** A long-poll duration that suits every backend, because a switch may redirect the poll. */
-  override readonly pollMs = 1_000;
+  readonly pollMs = 1_000;
   readonly #registry = new LiveRegistry(() => snapshotOf(this.#current?.metricsRegistry));
   readonly #owner: SwitchOwner;
   readonly #ended = new CancelController();
@@ -98,31 +99,31 @@ export class SwitchingBackend extends Backend {
   }
 
   /** Has the metrics of the current backend. The owner may register its own. */
-  override get metricsRegistry(): LiveRegistry {
+  get metricsRegistry(): LiveRegistry {
     return this.#registry;
   }
 
-  override get served(): Served | undefined {
+  get served(): Served | undefined {
     return this.#current?.served;
   }
 
-  override get consoleHost(): ConsoleHost | undefined {
+  get consoleHost(): ConsoleHost | undefined {
     return this.#current?.consoleHost;
   }
 
-  override get currentRevision(): number | undefined {
+  get currentRevision(): number | undefined {
     return this.#current?.currentRevision;
   }
 
-  override get farewellMs(): number {
+  get farewellMs(): number {
     return this.#current?.farewellMs ?? switchingFarewellMs;
   }
 
-  override get memberName(): string | undefined {
+  get memberName(): string | undefined {
     return this.#current?.memberName ?? this.#formerName;
   }
 
-  override get obstacle(): string {
+  get obstacle(): string {
     return this.#obstacle || (this.#current?.obstacle ?? '');
   }
 
@@ -140,37 +141,37 @@ export class SwitchingBackend extends Backend {
     return this.#forward(limits, false, (backend, left) => backend.members(left));
   }
 
-  override clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+  clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
     return this.#forward(limits, false, (backend, left) => backend.clusterStatus(left));
   }
 
-  override user(limits: AttemptLimits): ReturnType<Backend['user']> {
+  user(limits: AttemptLimits): ReturnType<Backend['user']> {
     return this.#forward(limits, false, (backend, left) => backend.user(left));
   }
 
-  override alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
+  alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
     return this.#forward(limits, false, (backend, left) => backend.alarm(left));
   }
 
-  override async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+  async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     const fault = await this.#forward(limits, false, (backend, left) => backend.fault(left));
     const message = [fault?.message, this.#owner.warning?.()].filter(Boolean).join('; ');
     return message === '' ? undefined : { status: fault?.status ?? 'ok', message };
   }
 
-  override flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
+  flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
     return this.#forward(limits, false, (backend, left) => backend.flush(left, canWait));
   }
 
-  override async isNeeded(): Promise<boolean> {
+  async isNeeded(): Promise<boolean> {
     return (await this.#current?.isNeeded()) === true;
   }
 
-  override async leaseReads(board: BoardMemory): Promise<number> {
+  async leaseReads(board: BoardMemory): Promise<number> {
     return (await this.#current?.leaseReads(board)) ?? 0;
   }
 
-  override retire(isRetiring: boolean): void {
+  retire(isRetiring: boolean): void {
     this.#owner.retire(isRetiring);
   }
 
@@ -215,7 +216,7 @@ export class SwitchingBackend extends Backend {
     return { resume: () => inner?.resume(), progress: () => inner?.progress?.(), close };
   }
 
-  override renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal {
+  renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal {
     const { clock } = this;
     let inner: BackgroundRenewal | undefined;
     let renewedMs = Number.NEGATIVE_INFINITY;
@@ -239,7 +240,7 @@ export class SwitchingBackend extends Backend {
   /**
    * Switching backends after the first chunk fails the backup: another member's bytes would differ.
    */
-  override async *backup(): AsyncGenerator<Uint8Array, void> {
+  async *backup(): AsyncGenerator<Uint8Array, void> {
     const limits = { signal: new CancelController(), timeoutMs: Number.POSITIVE_INFINITY };
     for (let hasBegun = false; ;) {
       const backend = await this.#forward(limits, false, async (current) => current);
@@ -255,7 +256,7 @@ export class SwitchingBackend extends Backend {
     }
   }
 
-  override onEnd(listener: (error: QuorateError) => void): () => void {
+  onEnd(listener: (error: QuorateError) => void): () => void {
     let isWanted = true;
     // Never call the listener synchronously, because a store subscribes in its constructor.
     const report = (error: unknown): void =>
@@ -267,7 +268,7 @@ export class SwitchingBackend extends Backend {
     };
   }
 
-  override close(options: BackendCloseOptions = {}): Promise<void> {
+  close(options: BackendCloseOptions = {}): Promise<void> {
     // Calls fail only afterwards, because an uncaught rejection would end the process too early.
     this.#closing ??= this.#owner.close(options).finally(() => {
       if (this.#over === undefined) this.#finish(storeClosed());

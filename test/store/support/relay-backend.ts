@@ -1,11 +1,12 @@
 /** An in-memory backend behind a simulated network. Like a remote one, it knows no local state. */
-import {
-  type AttemptLimits,
+import type {
+  AttemptLimits,
   Backend,
-  type BackendCall,
-  type WatchedRange,
-  type WatchReceiver,
+  BackendCall,
+  WatchedRange,
+  WatchReceiver,
 } from '../../../src/store/backends/backend.ts';
+import { type Defaulted, withDefaults } from '../../../src/store/backends/defaults.ts';
 import type { MemoryBackend } from '../../../src/store/backends/memory/memory-backend.ts';
 
 export function relayBackend(
@@ -13,7 +14,7 @@ export function relayBackend(
   send: <T>(call: () => Promise<T>) => Promise<T>,
   overrides: Partial<Backend>,
 ): Backend {
-  class Relay extends Backend {
+  class Relay extends withDefaults<Defaulted>() implements Backend {
     native = (request: Uint8Array, limits: AttemptLimits) =>
       send(() => backend.native(request, limits));
     call: BackendCall = (name, input) => send(() => backend.call(name, input));

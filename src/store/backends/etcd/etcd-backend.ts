@@ -5,16 +5,17 @@ import { methodOf } from '../../../etcd/methods.ts';
 import * as pb from '../../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { Store, StoreMessageSchema } from '../../../etcd/proto/gen/quoratepb/store_pb.ts';
 import { isLongPoll } from '../../../primitives/native/protocol.ts';
-import {
-  type AttemptLimits,
+import type {
+  AttemptLimits,
   Backend,
-  type BackendPorts,
-  type BackendUser,
-  type BackendWatch,
-  type StoreMember,
-  type WatchedRange,
-  type WatchReceiver,
+  BackendPorts,
+  BackendUser,
+  BackendWatch,
+  StoreMember,
+  WatchedRange,
+  WatchReceiver,
 } from '../backend.ts';
+import { type LocalMember, type VirtualClock, withDefaults } from '../defaults.ts';
 import { etcdCalls } from './etcd-calls.ts';
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
@@ -33,7 +34,19 @@ const methods = {
   memberList: methodOf(pb.Cluster.method.memberList),
 };
 
-export class EtcdBackend extends Backend {
+export class EtcdBackend
+  extends withDefaults<
+    | VirtualClock
+    | LocalMember
+    | 'pollMs'
+    | 'clusterStatus'
+    | 'fault'
+    | 'obstacle'
+    | 'currentRevision'
+    | 'farewellMs'
+  >()
+  implements Backend
+{
   readonly #connections: EtcdConnections;
   readonly #watchStreams: WatchStreams;
   readonly call = etcdCalls((_, method, request, limits) =>
@@ -75,19 +88,19 @@ export class EtcdBackend extends Backend {
     }));
   }
 
-  override async user(limits: AttemptLimits): Promise<BackendUser | undefined> {
+  async user(limits: AttemptLimits): Promise<BackendUser | undefined> {
     if (this.#userName === undefined) return undefined;
     return etcdUser(this.#connections, this.#userName, callOf(limits));
   }
 
-  override async alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
+  async alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
     const request = create(pb.AlarmRequestSchema);
     const { alarms } = await this.#connections.unary(methods.alarm, request, callOf(limits));
     if (alarms.length === 0) return undefined;
     return alarms.some(({ alarm }) => alarm === pb.AlarmType.CORRUPT) ? 'corrupt' : 'no-space';
   }
 
-  override backup(): AsyncIterable<Uint8Array> {
+  backup(): AsyncIterable<Uint8Array> {
     return etcdSnapshot(this.#connections, this.clock);
   }
 
@@ -96,7 +109,7 @@ export class EtcdBackend extends Backend {
     return false;
   }
 
-  override async close(): Promise<void> {
+  async close(): Promise<void> {
     this.#connections.close();
   }
 }

@@ -13,7 +13,7 @@ import { isForChannels, isLongPoll } from '../../../primitives/native/protocol.t
 import { nativeRequired } from '../../../primitives/view.ts';
 import {
   type AttemptLimits,
-  Backend,
+  type Backend,
   type BackendCall,
   type BackendWatch,
   dispatch,
@@ -21,14 +21,18 @@ import {
   type WatchedRange,
   type WatchReceiver,
 } from '../backend.ts';
+import { farewellMsDefault, type LocalMember, withDefaults } from '../defaults.ts';
 import { watchKv } from '../kv-backend.ts';
 import { memoryBackup } from './memory-backup.ts';
 import type { MemoryCluster } from './memory-cluster.ts';
 
-export class MemoryBackend extends Backend {
-  override readonly pollMs = 86_400_000;
-  override readonly hasManualClock: boolean = true;
-  override readonly idleProbesMax: number = 100;
+export class MemoryBackend
+  extends withDefaults<LocalMember | 'user' | 'clusterStatus' | 'alarm' | 'fault' | 'obstacle'>()
+  implements Backend
+{
+  readonly pollMs = 86_400_000;
+  readonly hasManualClock: boolean = true;
+  readonly idleProbesMax: number = 100;
   readonly #createSha256: (() => Promise<Sha256>) | undefined;
   readonly #memory: MemoryCluster;
   readonly #watches = new Set<(error: QuorateError) => void>();
@@ -71,19 +75,19 @@ export class MemoryBackend extends Backend {
    * How long `close()` waits. 0 when disconnected, because no timeout fires on a stopped virtual
    * clock.
    */
-  override get farewellMs(): number {
-    return this.#connected ? super.farewellMs : 0;
+  get farewellMs(): number {
+    return this.#connected ? farewellMsDefault : 0;
   }
 
-  override get skipsMs(): number {
+  get skipsMs(): number {
     return this.#memory.clock.leftMs;
   }
 
-  override get currentRevision(): number | undefined {
+  get currentRevision(): number | undefined {
     return this.#connected ? this.#memory.machine.model.revision : undefined;
   }
 
-  override expectIo(work: object | undefined, timeoutMs: number): Cancel | undefined {
+  expectIo(work: object | undefined, timeoutMs: number): Cancel | undefined {
     return this.#memory.clock.expectIo(work, timeoutMs);
   }
 
@@ -143,7 +147,7 @@ export class MemoryBackend extends Backend {
     return [{ id: '1', name: 'memory', reachable: true, leader: true, voter: true }];
   }
 
-  override async *backup(): AsyncIterable<Uint8Array> {
+  async *backup(): AsyncIterable<Uint8Array> {
     if (this.#createSha256 === undefined) throw nativeRequired('backups');
     yield* memoryBackup(this.#memory, await this.#createSha256());
   }
@@ -153,7 +157,7 @@ export class MemoryBackend extends Backend {
     return false;
   }
 
-  override async close(): Promise<void> {
+  async close(): Promise<void> {
     this.#closed = true;
   }
 
@@ -167,7 +171,7 @@ export class MemoryBackend extends Backend {
     if (promotion !== undefined) this.#memory.apply(promotion);
   }
 
-  override checkConnected(): void {
+  checkConnected(): void {
     if (this.#closed) throw new QuorateError('closing', 'the store has closed');
     if (!this.#connected) throw cutOff();
   }

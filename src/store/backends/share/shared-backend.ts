@@ -342,7 +342,5 @@ class OwnerProxy extends ProxyBackend {
     return false;
   }
 
-  override get farewellMs(): number {
-    return switchingFarewellMs;
-  }
+  override readonly farewellMs = switchingFarewellMs;
 }

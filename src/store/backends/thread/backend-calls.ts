@@ -6,7 +6,7 @@ import { onBeat } from '../../../ports/beats.ts';
 import type { Cancel } from '../../../ports/callbacks.ts';
 import {
   type AttemptLimits,
-  Backend,
+  type Backend,
   type BackendCall,
   type BackendPorts,
   type CallName,
@@ -15,6 +15,7 @@ import {
   type MemberFault,
   type StoreMember,
 } from '../backend.ts';
+import { type VirtualClock, withDefaults } from '../defaults.ts';
 import { describeMetrics, LiveRegistry, snapshotOf } from '../live-registry.ts';
 import { proxyBackup, serveBackups } from './backups.ts';
 import { ConsoleProxy } from './console-proxy.ts';
@@ -65,8 +66,17 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
   });
 }
 
+/** A member in another thread or process has no object here, and is neither etcd nor a client. */
+type OfOtherKinds = 'served' | 'currentRevision' | 'alarm' | 'clusterStatus' | 'user';
+/** The worker thread and the shared directory each replace those that apply to them. */
+type AddedByOwner =
+  'pollMs' | 'farewellMs' | 'renewInBackground' | 'leaseReads' | 'onEnd' | 'close';
+
 /** Create it before the other end starts to serve. `ended` fires when that end has stopped. */
-export class ProxyBackend extends Backend {
+export class ProxyBackend
+  extends withDefaults<VirtualClock | OfOtherKinds | AddedByOwner>()
+  implements Backend
+{
   readonly history = new KnownHistory();
   readonly watch: Backend['watch'];
   readonly #channel: MainChannel;
@@ -98,19 +108,19 @@ export class ProxyBackend extends Backend {
     });
   }
 
-  override get consoleHost(): ConsoleProxy {
+  get consoleHost(): ConsoleProxy {
     return this.#consoleHost;
   }
 
-  override get metricsRegistry(): LiveRegistry {
+  get metricsRegistry(): LiveRegistry {
     return this.#registry;
   }
 
-  override get memberName(): string | undefined {
+  get memberName(): string | undefined {
     return this.#memberName;
   }
 
-  override get obstacle(): string {
+  get obstacle(): string {
     return this.#obstacle;
   }
 
@@ -132,24 +142,24 @@ export class ProxyBackend extends Backend {
     return this.#channel.call('members', undefined, limits);
   }
 
-  override fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+  fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     return this.#channel.call('fault', undefined, limits);
   }
 
-  override flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
+  flush(limits: AttemptLimits, canWait: boolean): Promise<boolean> {
     return this.#channel.call('flush', canWait, limits);
   }
 
-  override isNeeded(): Promise<boolean> {
+  isNeeded(): Promise<boolean> {
     // The call fails only if the member is gone.
     return this.#channel.call('isNeeded', undefined).catch(() => false);
   }
 
-  override retire(isRetiring: boolean): void {
+  retire(isRetiring: boolean): void {
     this.#channel.notify('retire', isRetiring);
   }
 
-  override backup(): AsyncIterable<Uint8Array> {
+  backup(): AsyncIterable<Uint8Array> {
     return proxyBackup(this.#channel);
   }
 }
