@@ -62,7 +62,7 @@ export class LogTail {
 /** Lines are formatted on demand, because most are never read by a follower. */
 function format({ level, wallMs, message, fields }: Line): string {
   const time = new Date(wallMs).toISOString().slice(0, 19);
-  const stamp = time.replaceAll('-', '/').replace('T', ' ');
+  const timestamp = time.replaceAll('-', '/').replace('T', ' ');
   const rest = Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`);
-  return `${stamp} [${labels[level]}] gossip: ${printable(`${message}${rest.join('')}`)}`;
+  return `${timestamp} [${labels[level]}] gossip: ${printable(`${message}${rest.join('')}`)}`;
 }

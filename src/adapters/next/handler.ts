@@ -21,7 +21,7 @@ import type { SharedTags } from './shared-tags.ts';
 import type { Origin, Position } from './tag-times.ts';
 
 /**
- * Next stamps a page or a `fetch` when it is stored, which hides a revalidation during its load. So we add when
+ * Next dates a page or a `fetch` when it is stored, which hides a revalidation during its load. So we add when
  * the load began, to the part that Next keeps whole in memory and on disk: a `fetch`'s value, a page's `cacheControl`.
  */
 interface Marked {

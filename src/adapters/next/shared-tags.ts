@@ -20,7 +20,7 @@ export interface SharedTagsInit {
   readonly onOpen?: (store: Store) => void;
   readonly readLeases: boolean;
   readonly clock: Pick<Clock, 'after'>;
-  /** The clock by which Next stamps its entries. */
+  /** The clock by which Next dates its entries. */
   readonly nowMs: () => number;
   /** For the time before a store has opened. */
   readonly logger: Logger;

@@ -11,7 +11,7 @@ export type Verdict =
   | { readonly is: 'stale'; readonly tag: string; readonly sinceMs: number };
 
 /** The arrival of a revalidation, and then one time for each level of {@link TagTimes.noteLoadEnd}. */
-type Stamps = number[];
+type TimesMs = number[];
 
 /** A revalidation's place among the loads of other processes, and among builds. */
 export interface Place {
@@ -20,7 +20,7 @@ export interface Place {
 }
 
 interface Arrival extends Place {
-  readonly stamps: Stamps;
+  readonly timesMs: TimesMs;
 }
 
 /** What a process had seen when a load began. Revisions compare only within one history of the store. */
@@ -47,12 +47,12 @@ export const exactTagsMax = 50_000;
 const nestingMax = 3;
 const recentPathsMax = 1_000;
 
-const latestOf = ({ stamps }: Arrival): number => Math.max(...stamps);
+const latestOf = ({ timesMs }: Arrival): number => Math.max(...timesMs);
 
 function laterOf(one: Arrival | undefined, other: Arrival | undefined): Arrival | undefined {
   if (one === undefined || other === undefined) return one ?? other;
   return {
-    stamps: (latestOf(one) > latestOf(other) ? one : other).stamps,
+    timesMs: (latestOf(one) > latestOf(other) ? one : other).timesMs,
     revision: Math.max(one.revision, other.revision),
     dateMs: Math.max(one.dateMs, other.dateMs),
   };
@@ -79,7 +79,7 @@ export class TagTimes {
   /** Every hit on a page looks up the same few tags. */
   readonly #ids = new LRUCache<string, number>({ max: 1_000, memoMethod: idOf });
   /** Any call may be part of a path, although it lacks the path's tag. */
-  readonly #recentPaths: Stamps[] = [];
+  readonly #recentPaths: TimesMs[] = [];
   /** Expires what is older, whatever its tags. */
   #floor: Arrival | undefined;
 
@@ -95,19 +95,19 @@ export class TagTimes {
   /** Expires this process's entries, those of another history, and builds that began until `dateMs`. */
   expireAll(dateMs: number): void {
     this.arrivals++;
-    this.#floor = laterOf(this.#floor, { stamps: [this.#nowMs()], revision: 0, dateMs });
+    this.#floor = laterOf(this.#floor, { timesMs: [this.#nowMs()], revision: 0, dateMs });
   }
 
   /** @param place by default, after everything that this process knows */
   note({ slot, id, deadlineMs }: Revalidation, place?: Place): void {
     const nowMs = this.#nowMs();
     const { revision = (this.position?.revision ?? 0) + 1, dateMs = Infinity } = place ?? {};
-    const arrival = { stamps: [nowMs], revision, dateMs };
+    const arrival = { timesMs: [nowMs], revision, dateMs };
     this.arrivals++;
     if (id === undefined) this.#slots.set(slot, arrival);
     else if (deadlineMs <= nowMs) {
       this.#tags.set(id, { expired: arrival, deadlineMs: 0 });
-      if (isPath(id) && this.#recentPaths.push(arrival.stamps) > recentPathsMax)
+      if (isPath(id) && this.#recentPaths.push(arrival.timesMs) > recentPathsMax)
         this.#recentPaths.shift();
     } else {
       // It must neither undo nor postpone an earlier expiry.
@@ -128,12 +128,12 @@ export class TagTimes {
     const ofTags = tags.map(idOf).flatMap((id) => {
       const times = this.#tags.peek(id);
       return [times?.expired, times?.stale, this.#slots.get(slotOf(id))].map(
-        (each) => each?.stamps,
+        (each) => each?.timesMs,
       );
     });
-    for (const stamps of [...ofTags, ...this.#recentPaths]) {
-      const level = stamps?.findIndex((atMs) => atMs >= beganMs) ?? -1;
-      if (level >= 0 && level < nestingMax) stamps![level + 1] = this.#nowMs();
+    for (const timesMs of [...ofTags, ...this.#recentPaths]) {
+      const level = timesMs?.findIndex((atMs) => atMs >= beganMs) ?? -1;
+      if (level >= 0 && level < nestingMax) timesMs![level + 1] = this.#nowMs();
     }
   }
 

@@ -18,7 +18,7 @@ import type { BucketAccess } from './bucket-access.ts';
 import { hasValidFields } from './record-fields.ts';
 import type { RecordGuard } from './record-guard.ts';
 import { checkChange } from './record-invariants.ts';
-import { marksOf, stampedMarks, type UpgradeFields, validMarks } from './upgrade-marks.ts';
+import { marksAt, marksOf, type UpgradeFields, validMarks } from './upgrade-marks.ts';
 
 /** A member's name and peer address. */
 export interface Endpoint {
@@ -239,7 +239,7 @@ export class RecordRepository {
         ...changed,
         format: formatOf(changed),
         serial,
-        ...stampedMarks(changed, serial),
+        ...marksAt(changed, serial),
       };
       if (!(await route.swap(encodeJson(next), found?.version, signal))) continue;
       this.#note(next);

@@ -34,7 +34,7 @@ export function fieldsOf(marks: readonly UpgradeMark[]): UpgradeFields {
 }
 
 /** The fields for the write with this serial. */
-export function stampedMarks(record: UpgradeFields, serial: number): UpgradeFields {
+export function marksAt(record: UpgradeFields, serial: number): UpgradeFields {
   return {
     upgradeSerial: record.upgrade && serial,
     laterUpgrades: record.laterUpgrades?.map((mark) => ({ ...mark, serial })),

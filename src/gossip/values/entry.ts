@@ -1,5 +1,5 @@
 /**
- * Entries: one shared value, or the tombstone of one, with the stamp of its last write.
+ * Entries: one shared value, or the tombstone of one, with the timestamp of its last write.
  *
  * Of two entries with the same key, the greater by {@link compareEntries} wins. That is a total
  * order, so merging is commutative, associative and idempotent, and all members converge despite
@@ -10,7 +10,7 @@
 import { type ByteReader, ByteWriter } from '../../base/binary.ts';
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { compareStamps, counterMax, type Stamp, wallMsMax } from './stamp.ts';
+import { compareTimestamps, counterMax, type Timestamp, wallMsMax } from './timestamp.ts';
 
 /** The longest key, in bytes of UTF-8. */
 export const keyBytesMax = 256;
@@ -37,7 +37,7 @@ export function writerOf(name: string): string {
 
 /** One shared value. */
 export interface Entry extends EntryKey {
-  readonly stamp: Stamp;
+  readonly timestamp: Timestamp;
   /** The encoded value, or undefined for a tombstone. */
   readonly value: Uint8Array | undefined;
 }
@@ -46,8 +46,8 @@ export interface Entry extends EntryKey {
  * Returns a negative number if `b` wins, a positive one if `a` wins, and 0 only if they are equal.
  */
 export function compareEntries(a: Entry, b: Entry): number {
-  const byStamp = compareStamps(a.stamp, b.stamp);
-  if (byStamp !== 0) return byStamp;
+  const byTimestamp = compareTimestamps(a.timestamp, b.timestamp);
+  if (byTimestamp !== 0) return byTimestamp;
   if (a.value === undefined || b.value === undefined) {
     return Number(a.value !== undefined) - Number(b.value !== undefined);
   }
@@ -60,7 +60,7 @@ export function compareEntries(a: Entry, b: Entry): number {
 export function encodeEntry(entry: Entry): Uint8Array {
   const writer = new ByteWriter();
   writeKey(writer, entry);
-  writeStamp(writer, entry.stamp);
+  writeTimestamp(writer, entry.timestamp);
   if (entry.value === undefined) return writer.byte(0).finish();
   return writer.byte(1).bytes(entry.value).finish();
 }
@@ -68,12 +68,12 @@ export function encodeEntry(entry: Entry): Uint8Array {
 /** Reads what {@link encodeEntry} wrote. Throws `malformed-message`. */
 export function readEntry(reader: ByteReader): Entry {
   const { collection, key } = readKey(reader);
-  const stamp = readStamp(reader);
+  const timestamp = readTimestamp(reader);
   const flag = reader.byte();
   if (flag > 1)
     throw new QuorateError('malformed-message', `unknown flag ${flag} in a shared value entry`);
   // Copy, because a view would retain the whole packet for the value's lifetime.
-  return { collection, key, stamp, value: flag === 0 ? undefined : reader.bytes().slice() };
+  return { collection, key, timestamp, value: flag === 0 ? undefined : reader.bytes().slice() };
 }
 
 export function writeKey(writer: ByteWriter, key: EntryKey): void {
@@ -85,11 +85,11 @@ export function readKey(reader: ByteReader): EntryKey {
   return { collection, key: readText(reader, keyBytesMax, 'key') };
 }
 
-export function writeStamp(writer: ByteWriter, stamp: Stamp): void {
-  writer.number(stamp.wallMs).number(stamp.counter).text(stamp.writer);
+export function writeTimestamp(writer: ByteWriter, timestamp: Timestamp): void {
+  writer.number(timestamp.wallMs).number(timestamp.counter).text(timestamp.writer);
 }
 
-export function readStamp(reader: ByteReader): Stamp {
+export function readTimestamp(reader: ByteReader): Timestamp {
   const wallMs = reader.number();
   const counter = reader.number();
   if (wallMs > wallMsMax || counter > counterMax) {

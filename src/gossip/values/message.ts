@@ -5,7 +5,7 @@
  * - `summary`: the hash of the entire store; starts a comparison.
  * - `same`: the reply if the hashes match.
  * - `buckets`: the reply if they differ, with the hash of every bucket.
- * - `keys`: all keys of the differing buckets, with stamps.
+ * - `keys`: all keys of the differing buckets, with timestamps.
  * - `exchange`: the responder's newer entries, and the keys that it wants in a `delta`.
  *
  * A `round` from {@link reportRoundMin} asks the peer to append a {@link Report} to each
@@ -24,17 +24,17 @@ import {
   encodeEntry,
   readEntry,
   readKey,
-  readStamp,
+  readTimestamp,
   writeKey,
-  writeStamp,
+  writeTimestamp,
 } from './entry.ts';
-import type { Stamp } from './stamp.ts';
+import type { Timestamp } from './timestamp.ts';
 import { bucketCount } from './value-table.ts';
 
 /** A key with the version that the sender holds. */
 export interface VersionedKey extends EntryKey {
-  readonly stamp: Stamp;
-  /** Half of the entry's hash, to distinguish entries with equal stamps. */
+  readonly timestamp: Timestamp;
+  /** Half of the entry's hash, to distinguish entries with equal timestamps. */
   readonly hash: number;
 }
 
@@ -120,7 +120,7 @@ export function encodeMessage({ from, message }: Signed): Uint8Array {
       writer.number(message.keys.length);
       for (const key of message.keys) {
         writeKey(writer, key);
-        writeStamp(writer, key.stamp);
+        writeTimestamp(writer, key.timestamp);
         writer.number(key.hash);
       }
       break;
@@ -168,7 +168,7 @@ function readBody(reader: ByteReader, code: number): ValuesMessage {
       const buckets = [...reader.bytes()];
       const keys = readList(reader, 7, () => ({
         ...readKey(reader),
-        stamp: readStamp(reader),
+        timestamp: readTimestamp(reader),
         hash: reader.number(),
       }));
       return { type: 'keys', round, buckets, keys };

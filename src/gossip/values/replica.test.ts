@@ -99,7 +99,7 @@ const entries = fc.array(
   fc.record({
     collection: fc.constantFrom('m:a', 'v:b'),
     key: fc.constantFrom('x', 'y', '__proto__'),
-    stamp: fc.record({
+    timestamp: fc.record({
       wallMs: fc.integer({ min: 999_990, max: 1_000_000 }),
       counter: fc.nat({ max: 2 }),
       writer: fc.constantFrom('a', 'b'),

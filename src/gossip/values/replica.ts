@@ -24,7 +24,7 @@ import {
   type ValuesMessage,
   type VersionedKey,
 } from './message.ts';
-import { compareStamps, HybridClock } from './stamp.ts';
+import { compareTimestamps, HybridClock } from './timestamp.ts';
 import {
   bucketCount,
   type Clocks,
@@ -82,9 +82,9 @@ export interface Comparison {
 
 /**
  * Why a peer does not take an entry: it is `full`, the entry is `ahead` of its clock, or it has one
- * that is ahead of ours, which leaves ours `behind`. A `restamped` entry was ahead of both clocks.
+ * that is ahead of ours, which leaves ours `behind`. A `redated` entry was ahead of both clocks.
  */
-export type Rejection = 'full' | 'ahead' | 'behind' | 'restamped';
+export type Rejection = 'full' | 'ahead' | 'behind' | 'redated';
 
 /** A message to a member, to be sent by packet or by stream according to its size. */
 export interface Outgoing {
@@ -149,9 +149,14 @@ export class ValuesReplica {
   write(key: EntryKey, value: Uint8Array | undefined): void {
     const previous = this.table.get(key);
     const { collection, key: name } = key;
-    const entry = { collection, key: name, stamp: this.#clock.next(previous?.stamp), value };
+    const entry = {
+      collection,
+      key: name,
+      timestamp: this.#clock.next(previous?.timestamp),
+      value,
+    };
     assert(
-      previous === undefined || compareStamps(previous.stamp, entry.stamp) < 0,
+      previous === undefined || compareTimestamps(previous.timestamp, entry.timestamp) < 0,
       'a write must be newer than the entry it replaces',
     );
     this.table.put(entry);
@@ -272,16 +277,17 @@ export class ValuesReplica {
     const ownLimitMs = this.#clock.acceptsUntilMs();
     const { acceptsUntilMs = ownLimitMs, freeBytes = Number.POSITIVE_INFINITY } = report ?? {};
     // Only a second clock can tell whether ours was wrong then or is wrong now.
-    const isMisdated = ({ stamp }: Entry) => stamp.wallMs > Math.max(acceptsUntilMs, ownLimitMs);
-    const isAhead = ({ stamp }: Entry) => stamp.wallMs > acceptsUntilMs;
-    this.#rejected('restamped', peer, entries.filter(isMisdated));
+    const isMisdated = ({ timestamp }: Entry) =>
+      timestamp.wallMs > Math.max(acceptsUntilMs, ownLimitMs);
+    const isAhead = ({ timestamp }: Entry) => timestamp.wallMs > acceptsUntilMs;
+    this.#rejected('redated', peer, entries.filter(isMisdated));
     this.#rejected('ahead', peer, entries.filter(isAhead));
     this.#rejected(
       'full',
       peer,
       entries.filter((entry) => encodeEntry(entry).length > freeBytes),
     );
-    return entries.map((entry) => (isMisdated(entry) ? this.table.restamp(entry) : entry));
+    return entries.map((entry) => (isMisdated(entry) ? this.table.redate(entry) : entry));
   }
 
   /** Replies to `buckets` with the local keys and versions in the buckets that differ. */
@@ -294,8 +300,8 @@ export class ValuesReplica {
     }
     const keys: VersionedKey[] = [];
     for (const entry of this.table.entriesIn(new Set(buckets))) {
-      const { collection, key, stamp } = entry;
-      keys.push({ collection, key, stamp, hash: this.table.hashOf(entry) });
+      const { collection, key, timestamp } = entry;
+      keys.push({ collection, key, timestamp, hash: this.table.hashOf(entry) });
     }
     return [this.#to(from, { type: 'keys', round, buckets, keys })];
   }
@@ -310,7 +316,7 @@ export class ValuesReplica {
       const id = idOf(entry);
       const their = theirs.get(id);
       theirs.delete(id);
-      const order = their === undefined ? 1 : compareStamps(entry.stamp, their.stamp);
+      const order = their === undefined ? 1 : compareTimestamps(entry.timestamp, their.timestamp);
       // In the rare case that different entries have equal timestamps, each side sends its own, and
       // both pick the same winner.
       const torn = order === 0 && their?.hash !== this.table.hashOf(entry);
@@ -328,7 +334,7 @@ export class ValuesReplica {
     const overridden: Entry[] = [];
     for (const entry of entries) {
       const previous = this.table.get(entry);
-      if (!this.#clock.witness(entry.stamp)) {
+      if (!this.#clock.witness(entry.timestamp)) {
         this.counts.fromTheFuture++;
         if (previous !== undefined && compareEntries(previous, entry) < 0)
           overridden.push(previous);
@@ -353,8 +359,8 @@ export class ValuesReplica {
   #wasDatedBefore(own: Entry, other: Entry): boolean {
     if (!this.#unreported.has(own)) return false;
     const writtenMs = this.table.storedWallMs(own);
-    const wasBehind = writtenMs - own.stamp.wallMs > this.#options.driftMaxMs;
-    return wasBehind && other.stamp.wallMs < writtenMs;
+    const wasBehind = writtenMs - own.timestamp.wallMs > this.#options.driftMaxMs;
+    return wasBehind && other.timestamp.wallMs < writtenMs;
   }
 
   #rejected(rejection: Rejection, peer: string, entries: readonly Entry[]): void {

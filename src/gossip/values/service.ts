@@ -32,7 +32,7 @@ const rejections: Readonly<Record<Rejection, string>> = {
     'a member rejects shared values written here as too far ahead of its clock. Correct the clocks',
   behind:
     'shared values written here lose to ones that were too far ahead of the local clock. Correct the clocks, and write them again',
-  restamped:
+  redated:
     'shared values were rejected because the clock was ahead when they were written. They are sent again with the corrected time',
 };
 

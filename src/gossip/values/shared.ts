@@ -183,7 +183,7 @@ export class SharedValues {
     options = readOptions(options, { signal: 'signal' });
     const readers = this.#readers.getOrInsertComputed(collection, () => new Set());
     const read = (entry: Entry): void => {
-      queue.push({ key: entry.key, value: decoded<T>(entry), writer: entry.stamp.writer });
+      queue.push({ key: entry.key, value: decoded<T>(entry), writer: entry.timestamp.writer });
     };
     const end = (): void => queue.end();
     const queue = new BoundedQueue<ValueChange<T>>({

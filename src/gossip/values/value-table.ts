@@ -100,7 +100,7 @@ export class ValueTable {
   }
 
   /**
-   * Returns the entry's hash, which distinguishes entries with equal stamps, or 0 if it is absent.
+   * Returns the entry's hash, which distinguishes entries with equal timestamps, or 0 if it is absent.
    */
   hashOf(key: EntryKey): number {
     return this.#collections.get(key.collection)?.get(key.key)?.low ?? 0;
@@ -135,7 +135,7 @@ export class ValueTable {
   merge(entry: Entry): MergeResult {
     const current = this.get(entry);
     if (current !== undefined && compareEntries(entry, current) <= 0) return 'known';
-    const leftMs = entry.stamp.wallMs + this.#limits.tombstoneMs - this.#clock.wallMs();
+    const leftMs = entry.timestamp.wallMs + this.#limits.tombstoneMs - this.#clock.wallMs();
     if (current === undefined && entry.value === undefined && leftMs <= 0) return 'expired';
     const stored = this.#store(entry, leftMs);
     if (!this.#fits(stored, foreignShare)) return 'full';
@@ -150,10 +150,10 @@ export class ValueTable {
   }
 
   /** Dates an entry at the time when it was stored, and returns it. */
-  restamp(key: EntryKey): Entry {
+  redate(key: EntryKey): Entry {
     const { entry, storedMs } = this.#collections.get(key.collection)!.get(key.key)!;
     const ageMs = this.#clock.monotonicMs() - storedMs;
-    const dated = { ...entry, stamp: { ...entry.stamp, wallMs: this.storedWallMs(key) } };
+    const dated = { ...entry, timestamp: { ...entry.timestamp, wallMs: this.storedWallMs(key) } };
     this.#replace({ ...this.#store(dated, this.#limits.tombstoneMs - ageMs), storedMs });
     return dated;
   }

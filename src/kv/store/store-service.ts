@@ -1,5 +1,5 @@
 /**
- * Serves the store's native requests from a state machine. It stamps commands with cluster time
+ * Serves the store's native requests from a state machine. It adds the cluster time to commands
  * and, on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
  */
 

@@ -59,7 +59,7 @@ export function checkNativeVersion(version = 0): void {
   );
 }
 
-/** A log entry of the store, stamped by the leader. */
+/** A log entry of the store, with the leader's time. */
 export interface StoreCommand {
   readonly type: 'store';
   readonly action: (typeof storeActions)[number];

@@ -181,7 +181,7 @@ async function attempt(
   }
   buffer.close('once()');
   const writes = await buffer.encode();
-  const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
+  const author = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {
     const bytes = whileStoring(() => checkedJsonBytes(done));
     const completion = {
@@ -196,10 +196,10 @@ async function attempt(
   };
   try {
     if (typeof value === 'function' || typeof value === 'symbol') checkedJsonBytes(value);
-    return await record({ value, ...stamp });
+    return await record({ value, ...author });
   } catch (error) {
     if (!unstorableCodes.some((code) => hasCode(error, code))) throw error;
-    return record({ lost: true, ...stamp });
+    return record({ lost: true, ...author });
   }
 }
 

@@ -47,8 +47,8 @@ export interface Margin {
 }
 
 export class Commit {
-  /** The changed fields' kinds by stamp key. */
-  readonly #stamps = new Map<ByteString, string>();
+  /** The changed fields' kinds by marker key. */
+  readonly #markers = new Map<ByteString, string>();
   readonly #core: Core;
   readonly #prefix: ByteString;
   readonly #generation: string;
@@ -70,7 +70,7 @@ export class Commit {
     this.#generation = head?.generation ?? newGeneration(core.client.backend.random);
     this.#dataPrefix = generationPrefix(prefix, this.#generation);
     this.#base = historyCondition(prefix, head);
-    for (const { field, kind } of batch.changes.values()) this.#stamps.set(field.stampKey, kind);
+    for (const { field, kind } of batch.changes.values()) this.#markers.set(field.markerKey, kind);
   }
 
   /** Whether it changes a key that another commit may depend on. */
@@ -78,7 +78,7 @@ export class Commit {
     const { changes, results, hasEffect } = this.#batch;
     if (key === headKey) return hasEffect;
     if (key === shapeKey) return this.#batch.shape !== undefined;
-    return changes.has(key) || this.#stamps.has(key) || results.has(key);
+    return changes.has(key) || this.#markers.has(key) || results.has(key);
   }
 
   /** Even a deletion rewrites the head, so a commit that shrinks the state may exceed the quota too. */
@@ -100,7 +100,7 @@ export class Commit {
     if (!hasEffect) return buffer.encode();
     for (const own of writes) buffer.absorb(own);
     for (const [key, { encoded }] of changes) buffer.setEncoded(data + key, encoded);
-    for (const [key, kind] of this.#stamps) buffer.setEncoded(data + key, latin1Bytes(kind));
+    for (const [key, kind] of this.#markers) buffer.setEncoded(data + key, latin1Bytes(kind));
     if (shape !== undefined) buffer.setEncoded(data + shapeKey, encodeValue(shape));
     const id = randomId(random);
     this.#encodeResults(buffer, id);

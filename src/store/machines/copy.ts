@@ -44,14 +44,14 @@ export class Undecodable {
 
 export class Field {
   readonly name: ByteString;
-  readonly stampKey: ByteString;
+  readonly markerKey: ByteString;
   readonly entries = keyTree<Entry>();
   /** Undefined until the field is first written. */
-  stamp: { readonly kind: string; readonly revision: number } | undefined;
+  marker: { readonly kind: string; readonly revision: number } | undefined;
 
   constructor(name: ByteString) {
     this.name = name;
-    this.stampKey = folders.stamp + name;
+    this.markerKey = folders.marker + name;
   }
 
   get(key: Key): Entry | undefined {
@@ -165,8 +165,8 @@ export class Copy {
         if (latin1(key, folderAt) === shapeKey)
           this.shape = exists ? { fields: decodeValue(kv.value) as Shape, revision } : undefined;
         return;
-      case folders.stamp:
-        this.field(latin1(key, nameAt)).stamp = exists
+      case folders.marker:
+        this.field(latin1(key, nameAt)).marker = exists
           ? { kind: latin1(kv.value), revision }
           : undefined;
     }

@@ -97,7 +97,7 @@ export class FieldTable implements CollectionTable {
   }
 
   isStoredIn(copy: Copy): boolean {
-    return copy.field(this.#wireName).stamp !== undefined;
+    return copy.field(this.#wireName).marker !== undefined;
   }
 
   /** @throws QuorateError `wrong-machine` if the definition does not fit what is stored */
@@ -115,15 +115,15 @@ export class FieldTable implements CollectionTable {
   #field(scope: Scope): Field {
     const { name, kind } = this.#init;
     const field = scope.copy.field(this.#wireName);
-    const { stamp } = field;
-    if (stamp !== undefined && stamp.kind !== kind)
+    const { marker } = field;
+    if (marker !== undefined && marker.kind !== kind)
       throw this.#misfit(
-        `the state field ${name} is stored as kind ${stamp.kind}, but defined as kind ${kind}: give the new field another name`,
+        `the state field ${name} is stored as kind ${marker.kind}, but defined as kind ${kind}: give the new field another name`,
       );
     // Older code may fill a dropped field at any time, so checking at the open is not enough.
     for (const dropped of scope.shape.get(name)!.replaces) {
       const old = scope.copy.field(wireName(dropped));
-      scope.reads?.read(old.stampKey, old.stamp?.revision ?? 0);
+      scope.reads?.read(old.markerKey, old.marker?.revision ?? 0);
       if (old.entries.size > 0)
         throw this.#misfit(
           `the state field ${name} is new, and the stored field ${dropped} has entries but is not defined: if it was renamed, restore its name, and otherwise list it in \`retired\``,
@@ -151,7 +151,7 @@ export class FieldTable implements CollectionTable {
   #scanned(): Field {
     const scope = this.#init.scope();
     const field = this.#field(scope);
-    scope.reads?.read(field.stampKey, field.stamp?.revision ?? 0);
+    scope.reads?.read(field.markerKey, field.marker?.revision ?? 0);
     return field;
   }
 
@@ -171,7 +171,7 @@ export class FieldTable implements CollectionTable {
     const batch = this.requireCommand();
     const field = this.#field(this.#init.scope());
     // Another release may be the first to write the field, as another kind.
-    if (field.stamp === undefined) batch.read(field.stampKey, 0);
+    if (field.marker === undefined) batch.read(field.markerKey, 0);
     const storedKey = entryKey(this.#wireName, key);
     const bytes = storedKey.length + (to?.encoded.length ?? 0);
     const after = to && { value: to.value, revision: 0, bytes };

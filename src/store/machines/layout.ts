@@ -7,7 +7,7 @@
  * | `control/commit/ID` | exists for each of the recent commits; empty, or from 0.8 the `CallRecord` that its outcomes share |
  * | `control/ticket/ID` | the keys that a waiting process needs, how long to wait for it, and any earlier place that it keeps |
  * | `data/GENERATION/entry/FIELD/KEY` | an entry, in the codecs of typed machines; a cell or plain value has the key 0 |
- * | `data/GENERATION/stamp/FIELD` | the field's kind; rewritten when the field changes, so that a scan can depend on it |
+ * | `data/GENERATION/stamp/FIELD` | the field's marker, which holds its kind; rewritten when the field changes, so that a scan can depend on it |
  * | `data/GENERATION/shape/fields` | the {@link Shape}: the fields and properties that definitions have declared |
  * | `data/GENERATION/result/COMMAND/KEY` | the outcome for an idempotency key, until it expires |
  * | `data/GENERATION/call/result/COMMAND/KEY` | the `CallRecord` of that outcome, if work has held it or it has its own lifetime |
@@ -37,7 +37,7 @@ export const ticketFolder = `${controlFolder}ticket/`;
 /** These are relative to a generation's prefix, like the keys that batches and tickets name. */
 export const folders = {
   entry: 'entry/',
-  stamp: 'stamp/',
+  marker: 'stamp/',
   result: 'result/',
   call: 'call/',
   shape: 'shape/',

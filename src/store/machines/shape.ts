@@ -22,8 +22,10 @@ type Plain = Record<string, unknown>;
 
 /** The record with a definition's additions; the same object if it has none. */
 export function declared(stored: Shape | undefined, definition: Declaration, copy: Copy): Shape {
-  const stamped = [...copy.fields].filter(({ stamp }) => stamp).map(({ name }) => nameOfWire(name));
-  const known = new Set([...(stored?.keys() ?? []), ...stamped]);
+  const marked = [...copy.fields]
+    .filter(({ marker }) => marker)
+    .map(({ name }) => nameOfWire(name));
+  const known = new Set([...(stored?.keys() ?? []), ...marked]);
   const omits = (name: string): boolean => isOmitted(definition, name);
   let shape = stored ?? new Map<string, FieldShape>();
   for (const [name, field] of Object.entries(definition.state)) {

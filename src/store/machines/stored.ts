@@ -92,10 +92,10 @@ async function describe(
   const head = await headAt(core, prefix, { revision: 0 });
   if (head === undefined) return undefined;
   const data = generationPrefix(prefix, head.generation);
-  const stamps = data + folders.stamp;
+  const markers = data + folders.marker;
   const fields = await Promise.all(
-    (await readFolder(core, stamps)).kvs.map(async ({ key, value }): Promise<StoredField> => {
-      const name = latin1(key, stamps.length);
+    (await readFolder(core, markers)).kvs.map(async ({ key, value }): Promise<StoredField> => {
+      const name = latin1(key, markers.length);
       const { count } = await readFolder(core, `${data}${folders.entry}${name}/`, {
         countOnly: true,
       });
