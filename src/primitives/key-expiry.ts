@@ -1,6 +1,19 @@
 /**
- * Keys with a time to live, on cluster time. Each key gets a record and a timer instead of a lease.
- * With `key-timers`, those timers have a set of their own, to which older ones move a page per log entry.
+ * Keys with a time to live, on cluster time. Each such key has a record, `#ttl/KEY`, and one timer.
+ *
+ * | Time | Event | Record | Timer |
+ * |---|---|---|---|
+ * | 0 s | `put('a')` for 10 s, at revision 7 | ends at 10 s, revision 7 | set for 10 s, and names revision 7 |
+ * | 4 s | `put('a')` for 10 s, at revision 9 | ends at 14 s, revision 9 | stays, which saves a write |
+ * | 10 s | the timer finds `a` past revision 7, so it reads the record | | set for 14 s, and names revision 9 |
+ * | 14 s | the timer finds `a` still at revision 9 | deleted with the key, unread | |
+ *
+ * So a timer may fire early, but never late. If `a` is last written without a time to live, it matches
+ * neither revision, and only the record is deleted.
+ *
+ * The example's timer has the kind `keyRevision`. Two other kinds name no revision, and always read the record:
+ * `longKey` holds a number that stands for a long key, and `key` is from before the behaviour `key-timers`.
+ * That behaviour also gave keys their own set of timers, `keyTimers`, to which {@link moveTimers} moves the older ones.
  */
 import { latin1 } from '../base/latin1.ts';
 import { type ByteString, toBytes } from './byte-string.ts';
@@ -10,13 +23,11 @@ import type { NativeView, View } from './view.ts';
 
 interface Expiry {
   endsMs: number;
-  /**
-   * The revision of the write that set the TTL. A later write without a TTL makes the key
-   * permanent.
-   */
+  /** The revision of the write that set `endsMs`. */
   revision: number;
+  /** When its timer fires. */
   timerMs?: number | undefined;
-  /** The `revision` when the timer was set, if the timer holds it too. */
+  /** The revision that its timer names, if any. */
   timerOf?: number | undefined;
   /**
    * For a long key: the number of a record that stores the key. The timer holds this number
@@ -53,13 +64,14 @@ export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): voi
     });
   expiry.endsMs = endsMs;
   expiry.revision = view.revision + 1;
-  // A timer may be early only for a later revision than its own.
-  if (
-    expiry.timerMs !== undefined &&
-    (expiry.timerMs > endsMs || expiry.timerOf === expiry.revision)
-  )
-    disarm(view, expiry, key);
+  if (!canKeepTimer(expiry)) disarm(view, expiry, key);
   arm(view, expiry, key);
+}
+
+function canKeepTimer({ timerMs, timerOf, endsMs, revision }: Expiry): boolean {
+  if (timerMs === undefined) return true;
+  // Two puts can share a revision. The timer of the first would delete the key without a look at the new end.
+  return timerMs <= endsMs && timerOf !== revision;
 }
 
 /** Frees the record and timer of a deleted key early. */
