@@ -136,3 +136,59 @@ export function storeLayerOf(path: string): string | undefined {
   if (layerOf(path) !== 'store') return undefined;
   return parts.length === 3 ? '.' : parts[2];
 }
+
+/**
+ * The modules of src/store/ that the adapters may import. `all` has the public classes and the checks of their
+ * options. An adapter that needs more is listed by its folder, with the reason.
+ */
+export const adaptersMayImport: Readonly<Record<string, readonly string[]>> = {
+  all: [
+    'store',
+    'channels/channel',
+    'items/item-run',
+    'keys/changes',
+    'keys/keyspace',
+    'local/limiter',
+    'locks/lock',
+    'queues/queue',
+    'queues/work-options',
+    'queues/workflow',
+    'shared-cache/shared-cache',
+    'topics/topic',
+    'values/formats',
+    'backends/calls/failures',
+    'backends/key-layout',
+    'runtime/options',
+    'runtime/per-store',
+    'writes/put-options',
+  ],
+  // Follows any output, topic or live query.
+  'event-stream': ['runtime/streamable'],
+  // Keeps a local copy of the sessions.
+  'express-session': [
+    'backends/calls/retrying-client',
+    'keys/pager',
+    'local/feed',
+    'local/local-state',
+    'local/options',
+    'local/own-text',
+    'local/past-quota',
+    'runtime/core',
+    'writes/ranges',
+  ],
+  // Names the entries of a shared cache.
+  keyv: ['shared-cache/layout', 'shared-cache/parts'],
+  // Compares the declarations of several modules.
+  nestjs: ['runtime/across-copies', 'values/same-value'],
+  // Keeps a local copy of the tags, and refuses Next's revalidation in a job.
+  next: [
+    'keys/seen-history',
+    'local/feed',
+    'local/past-quota',
+    'runtime/core',
+    'runtime/handler-context',
+    'shared-cache/parts',
+  ],
+  // Has its own deadlines and retention.
+  'socket-io': ['backends/calls/deadline', 'runtime/core', 'runtime/retention'],
+};

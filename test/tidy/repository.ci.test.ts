@@ -6,6 +6,7 @@ import { expect, it } from 'vitest';
 import { programs } from '../../scripts/programs.mjs';
 import { isSource, readProject } from './project.ts';
 import {
+  adapterImports,
   direction,
   outsideImports,
   storeDirection,
@@ -46,6 +47,7 @@ it('loads the source and configuration files of the repository', () => {
 it.each([
   ['imports point downwards', direction],
   ['imports point downwards within the store', storeDirection],
+  ['adapters import only the listed modules of the store', adapterImports],
   ['only platform/ imports Node modules, and packages are declared', outsideImports],
   ['systems use only public entry points', systemsUseEntryPoints],
   ['pure layers use no clock, randomness, timer, promise or platform', purity],

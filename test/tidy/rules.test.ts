@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Manifest, Project } from './project.ts';
 import {
+  adapterImports,
   direction,
   outsideImports,
   storeDirection,
@@ -100,6 +101,18 @@ describe('the rule on import direction between layers', () => {
     expect(direction(project({ 'src/attic/a.ts': '' }))).toEqual([
       'src/attic/a.ts:1 "attic" is not a known layer',
     ]);
+  });
+});
+
+describe('the rule on the imports of adapters', () => {
+  const found = (adapter: string, name: string) =>
+    adapterImports(
+      importing(`src/adapters/${adapter}/a.ts`, `../../store/${name}.ts`, `src/store/${name}.ts`),
+    );
+
+  it("allows the common modules and an adapter's own, but not another's", () => {
+    expect([...found('keyv', 'store'), ...found('next', 'local/feed')]).toEqual([]);
+    expect(found('keyv', 'local/feed')).toEqual([expect.stringContaining('may not import')]);
   });
 });
 

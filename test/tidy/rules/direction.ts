@@ -1,6 +1,6 @@
 /** Import rules: the order of the layers, and where external modules may be imported. */
 import { edgesOf } from '../graph.ts';
-import { layerOf, mayImport, storeLayerOf, storeLayers } from '../layers.ts';
+import { adaptersMayImport, layerOf, mayImport, storeLayerOf, storeLayers } from '../layers.ts';
 import { isSource, isTest, type Project, syntaxOf } from '../project.ts';
 
 /** A layer may import only lower layers. */
@@ -33,6 +33,22 @@ export function storeDirection(project: Project): string[] {
       .filter(({ to }) => storeLayers.indexOf(storeLayerOf(to) ?? '') > rank)
       .map(({ to, line }) => `${path}:${line} store/${layer} may not import ${to}`);
   });
+}
+
+/** An adapter imports only the listed modules of the store. */
+export function adapterImports(project: Project): string[] {
+  return [...project.files.keys()]
+    .filter((path) => isSource(path) && layerOf(path) === 'adapters')
+    .flatMap((path) =>
+      edgesOf(project, path)
+        .filter(({ to }) => layerOf(to) === 'store' && !mayAdapterImport(path, to))
+        .map(({ to, line }) => `${path}:${line} this adapter may not import ${to}`),
+    );
+}
+
+function mayAdapterImport(path: string, to: string): boolean {
+  const { all, [path.split('/')[2]!]: own = [] } = adaptersMayImport;
+  return [...all!, ...own].some((name) => to === `src/store/${name}.ts`);
 }
 
 /**
