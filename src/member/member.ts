@@ -4,7 +4,6 @@
  * Length: the member's documented public API in one class; other files do the work.
  */
 
-import type { Registry } from 'prom-client';
 import { QuorateError } from '../base/errors.ts';
 import { checkBytes, checkListener, readOptions } from '../base/known-options.ts';
 import { encodeSystemCommand, type SystemCommand } from '../engine/cluster/system-machine.ts';
@@ -64,6 +63,7 @@ import type { TypedGroup, TypedGroupHost } from './groups/typed-group.ts';
 import { LeaderLog } from './monitoring/leader-log.ts';
 import { LeaderChanges, memberStats } from './monitoring/member-stats.ts';
 import { memberRegistry } from './monitoring/metrics.ts';
+import type { MetricsRegistry, Registry } from './monitoring/prometheus.ts';
 import { type RaftEvent, type RaftEventOptions, RaftEvents } from './monitoring/raft-events.ts';
 import type { MemberOptions } from './options.ts';
 import { RequestWatch, slowRequestDefaults } from './request-watch.ts';
@@ -513,14 +513,14 @@ export class Member implements TypedGroupHost {
     return this.metricsRegistry.metrics();
   }
 
-  /** The metrics as a prom-client registry, which an application can merge with its own. */
-  get metricsRegistry(): Registry {
+  /** The metrics as a registry, to merge with the application's of `@prometheus-io/client` or `prom-client`. */
+  get metricsRegistry(): MetricsRegistry {
     const { requests } = this;
     const parts = { requests, leaderChanges: this.#leaderChanges };
     this.#registry ??= memberRegistry(requests.watch, () =>
       this.#isAwaited ? undefined : memberStats(this.#options.name, this.engine, parts),
     );
-    return this.#registry;
+    return this.#registry as MetricsRegistry;
   }
 
   /** Calls `listener` after each change of members, groups or configurations. */

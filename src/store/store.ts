@@ -4,7 +4,6 @@
  * Length: the store's documented public API in one class; other files do the work.
  */
 
-import type { Registry } from 'prom-client';
 import { checkNumber, durationMsMax } from '../base/check-number.ts';
 import type { QuorateError } from '../base/errors.ts';
 import { readOptions, wrongValue } from '../base/known-options.ts';
@@ -12,6 +11,7 @@ import { hasCluster } from '../cluster/has-cluster.ts';
 import { noteClockRead } from '../machine/command-globals.ts';
 import type { MachineDefinition } from '../machine/definition.ts';
 import type { CommandTable, StateShape } from '../machine/shape.ts';
+import type { MetricsRegistry, Registry } from '../member/monitoring/prometheus.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { keyBytes } from './backends/key-layout.ts';
@@ -680,10 +680,10 @@ export class Store extends Keyspace<string> {
     return this.metricsRegistry.metrics();
   }
 
-  /** The metrics as a prom-client registry, which an application can merge with its own. */
-  get metricsRegistry(): Registry {
+  /** The metrics as a registry, to merge with the application's of `@prometheus-io/client` or `prom-client`. */
+  get metricsRegistry(): MetricsRegistry {
     this.#registry ??= storeRegistry(this.#core);
-    return this.#registry;
+    return this.#registry as MetricsRegistry;
   }
 
   /** Lists the cluster's members, including which are reachable and which is the leader. */

@@ -12,7 +12,7 @@ import { install, installedFrom } from './installed.ts';
 import type { NewProject } from './new-project.ts';
 
 /** The packages that docs/reference/platforms.md says to leave out of a bundle. */
-const external = ['--external:lmdb', '--external:prom-client'];
+const external = ['--external:lmdb', '--external:@prometheus-io/client'];
 /** The oldest supported compiler, and the module settings to test. */
 const typescript = 'typescript@5.4.5';
 const modes = [

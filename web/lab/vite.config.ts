@@ -10,7 +10,7 @@ export default defineConfig({
   root: fileURLToPath(new URL('.', import.meta.url)),
   base: './',
   logLevel: 'warn',
-  plugins: [metricClassesOnly(), inlineAssets()],
+  plugins: [withoutMetrics(), inlineAssets()],
   build: {
     outDir: fileURLToPath(new URL('../../dist/console', import.meta.url)),
     // The console's build output is in the same folder.
@@ -26,25 +26,16 @@ export default defineConfig({
   },
 });
 
-/**
- * Reduces prom-client to the metric classes that members use. The rest of it measures a Node
- * process, which a browser does not have.
- */
-function metricClassesOnly(): Plugin {
-  const parts = ['Counter', 'Gauge', 'Histogram', 'Registry'];
-  const name = 'prom-client';
-  // Those classes need Node's `util` only to format error messages.
-  const utilStub = "export const format = (...parts) => parts.join(' ');";
+/** The Prometheus client needs Node. The laboratory reads no metrics, so empty classes stand in for it. */
+function withoutMetrics(): Plugin {
+  const name = '@prometheus-io/client';
+  const classes = ['Counter', 'Gauge', 'Histogram', 'Registry'];
   return {
-    name: 'metrics-alone',
+    name: 'without-metrics',
     enforce: 'pre',
-    resolveId: (id) => (id === name || id === 'util' ? `\0${id}` : undefined),
-    load: (id) => {
-      if (id === '\0util') return utilStub;
-      if (id !== `\0${name}`) return undefined;
-      const from = (part: string): string => `'${name}/lib/${part.toLowerCase()}.js'`;
-      return parts.map((part) => `export { default as ${part} } from ${from(part)};`).join('\n');
-    },
+    resolveId: (id) => (id === name ? `\0${id}` : undefined),
+    load: (id) =>
+      id === `\0${name}` ? classes.map((each) => `export class ${each} {}`).join('\n') : undefined,
   };
 }
 

@@ -232,7 +232,7 @@ const metrics: readonly Metric[] = [
 ];
 
 /**
- * Creates a prom-client registry of a member's metrics, to merge into an application's registry or
+ * Creates a registry of a member's metrics, to merge into an application's registry or
  * render as text.
  * @param figures returns undefined while the member is waiting for its cluster
  */
@@ -271,7 +271,7 @@ export const memberMetricNames = [
 ];
 
 /**
- * The request duration histogram. prom-client's base class needs a call for each observed value, so
+ * The request duration histogram. The base class needs a call for each observed value, so
  * this subclass reads the buckets that {@link RequestWatch} fills instead.
  */
 class RequestSeconds extends Histogram<'kind'> {
@@ -288,7 +288,7 @@ class RequestSeconds extends Histogram<'kind'> {
     this.#requests = requests;
   }
 
-  /** prom-client calls this for all of a histogram's output formats. */
+  /** The library calls this for all of a histogram's output formats. */
   async getForPromString() {
     const values = requestKinds.flatMap((kind) => this.#valuesOf(kind));
     const metric = { name: secondsName, help: secondsHelp, type: 'histogram', aggregator: 'sum' };

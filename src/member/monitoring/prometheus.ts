@@ -1,23 +1,27 @@
-/**
- * The classes of prom-client that Quorate uses. Its main module also loads OpenTelemetry, `node:cluster`
- * and the process collectors. The imports are static because `metricsRegistry` is a synchronous getter
- * that must work in bundles too.
- */
-/// <reference path="../../../types/prom-client.d.ts" />
-import type * as client from 'prom-client';
-import counter from 'prom-client/lib/counter.js';
-import gauge from 'prom-client/lib/gauge.js';
-import histogram from 'prom-client/lib/histogram.js';
-import registry from 'prom-client/lib/registry.js';
+/** The Prometheus client, and the type under which applications get a registry. */
+import type {
+  Metric,
+  MetricObject,
+  MetricObjectWithValues,
+  MetricValue,
+  PrometheusContentType,
+  Registry,
+} from '@prometheus-io/client';
 
-export const Counter = counter as typeof client.Counter;
-export type Counter<Label extends string = string> = client.Counter<Label>;
+export { Counter, Gauge, Histogram, type Metric, Registry } from '@prometheus-io/client';
 
-export const Gauge = gauge as typeof client.Gauge;
-export type Gauge<Label extends string = string> = client.Gauge<Label>;
+/** The metrics of `prom-client` 15 work alike, but have other types. These signatures admit both. */
+interface OfEitherClient<ContentType> {
+  readonly contentType: ContentType;
+  registerMetric(metric: object): void;
+  getSingleMetric<Found = Metric>(name: string): Found | undefined;
+  getMetricsAsArray<Found = MetricObject>(aggregator?: string): Found[];
+  getMetricsAsJSON<Found = MetricObjectWithValues<MetricValue<string>>>(
+    aggregator?: string,
+  ): Promise<Found[]>;
+}
 
-export const Histogram = histogram as typeof client.Histogram;
-export type Histogram<Label extends string = string> = client.Histogram<Label>;
-
-export const Registry = registry as typeof client.Registry;
-export type Registry = client.Registry;
+/** A registry that merges into one of `@prometheus-io/client`, or of its predecessor `prom-client` 15. */
+export interface MetricsRegistry<ContentType = PrometheusContentType>
+  extends Omit<Registry, keyof OfEitherClient<ContentType>>,
+    OfEitherClient<ContentType> {}

@@ -47,7 +47,7 @@ export class ExpiryWatch {
       registers: [registry],
       collect: () => {
         const validity = this.#validity();
-        if (validity === undefined) gauge.remove({});
+        if (validity === undefined) gauge.remove();
         else gauge.set(validity.untilMs / 1000);
       },
     });

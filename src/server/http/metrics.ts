@@ -123,7 +123,7 @@ export class ServerMetrics {
         help,
         registers,
         collect() {
-          // prom-client cannot set a counter, so reset it and add the source's total, which only
+          // A counter cannot be set, so reset it and add the source's total, which only
           // grows.
           this.reset();
           this.inc(figure(kv.figures));

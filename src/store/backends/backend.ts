@@ -3,13 +3,14 @@
  * memory. It makes one attempt per call. Its errors say with `maybeApplied` whether a write may
  * have taken effect, and the layers above decide whether to retry.
  */
-import type { Registry } from 'prom-client';
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Kv, Permission } from '../../kv/api.ts';
 import type { BoardMemory } from '../../kv/store/read-leases/board.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import type { Member } from '../../member/member.ts';
+import type { Registry } from '../../member/monitoring/prometheus.ts';
 import type {
   KeyEvent,
   RangeRequest,

@@ -1,6 +1,5 @@
 /** The backend of an embedded store, which calls the local key-value service directly. */
 
-import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';
 import { requestFlush } from '../../cluster/backup/flush-client.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
@@ -8,6 +7,7 @@ import type { BoardMemory } from '../../kv/store/read-leases/board.ts';
 import type { LeaseHolder } from '../../kv/store/read-leases/holder.ts';
 import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';
+import type { Registry } from '../../member/monitoring/prometheus.ts';
 import { onBeat } from '../../ports/beats.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { whenResolved } from '../../ports/when-resolved.ts';

@@ -1,8 +1,7 @@
 /** A Prometheus registry whose metrics come from a source that may be replaced or unreachable. */
-import type { Metric } from 'prom-client';
-import { Registry } from '../../member/monitoring/prometheus.ts';
+import { type Metric, Registry } from '../../member/monitoring/prometheus.ts';
 
-/** A metric as prom-client reports it. */
+/** A metric as a registry reports it. */
 export interface MetricSnapshot {
   readonly name: string;
   readonly help: string;
@@ -65,7 +64,7 @@ export function describeMetrics(metrics: readonly (Metric | MetricSnapshot)[]): 
   }));
 }
 
-/** Reads each metric the way prom-client does for the text format. */
+/** Reads each metric the way a registry does for the text format. */
 export function snapshotOf(registry: Registry | undefined): Promise<MetricSnapshot[]> {
   type Read = () => Promise<MetricSnapshot>;
   type Readable = { get: Read; getForPromString?: Read };

@@ -8,13 +8,12 @@ interface Source {
   get(): Promise<{ readonly values: readonly unknown[] }>;
 }
 
-/** prom-client renders each metric with this method, but does not declare it. */
-type Rendering = Registry & { getMetricsAsString(metric: Source): Promise<string> };
-
 export function slicedRegistry(nextTurn: () => Promise<void>): Registry {
-  const registry = new Registry() as Rendering;
-  const render = registry.getMetricsAsString.bind(registry);
-  registry.getMetricsAsString = async (metric) => {
+  const registry = new Registry();
+  const render = registry.getMetricsAsString.bind(registry) as (metric: object) => Promise<string>;
+  // The registry renders each of its metrics with this method.
+  registry.getMetricsAsString = async (given: object) => {
+    const metric = given as Source;
     if (metric.type !== 'gauge' && metric.type !== 'counter') return render(metric);
     const data = await metric.get();
     const slice = (from: number, to: number): Promise<string> =>

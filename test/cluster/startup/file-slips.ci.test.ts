@@ -1,7 +1,8 @@
 /** Mistakes in `dataDir`, `secret` and the bucket's name, on real files. */
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { Registry } from 'prom-client';
+import { Registry } from '@prometheus-io/client';
+import { Registry as OldRegistry } from 'prom-client';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
 import { type Logger, silentLogger } from '../../../src/ports/logger.ts';
@@ -123,11 +124,15 @@ test("a registry that was merged while the replica was a client has all of a mem
   const member = await open(single);
   const client = await open({ ...single, name: 'b', dataDir: 'b' });
   const merged = Registry.merge([client.metricsRegistry]);
-  const described = async (registry: Registry) =>
+  const old = OldRegistry.merge([new OldRegistry(), client.metricsRegistry]);
+  const described = async (registry: Pick<Registry, 'metrics'>) =>
     (await registry.metrics()).match(/^# .*/gm)!.sort();
   expect(await described(merged)).toEqual(await described(member.metricsRegistry));
+  expect(await described(old)).toEqual(await described(merged));
   await member.close();
-  await until('samples', async () => /^quorate_backup_age_seconds /m.test(await merged.metrics()));
+  for (const each of [merged, old])
+    await until('samples', async () => /^quorate_backup_age_seconds /m.test(await each.metrics()));
+  expect(await old.metrics()).toMatch(/^quorate_request_seconds_bucket\{.*le="\+Inf"\} \d+$/m);
 });
 
 test.each([

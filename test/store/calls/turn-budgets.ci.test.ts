@@ -103,7 +103,7 @@ it('large messages and watched values do not let a publisher outrun subscribers'
   expect((await ends).filter(({ status }) => status === 'rejected').length).toBe(0);
 });
 
-it('renders a large metric in slices, with the text that prom-client gives', async () => {
+it('renders a large metric in slices, with the text that a plain registry gives', async () => {
   const nextTurn = vi.fn(async () => {});
   const registers = [slicedRegistry(nextTurn), new Registry()];
   const gauge = new Gauge({ name: 'g', help: 'Two\nlines.', labelNames: ['at'], registers });
