@@ -11,8 +11,8 @@ import type {
 export { Counter, Gauge, Histogram, type Metric, Registry } from '@prometheus-io/client';
 
 /** The metrics of `prom-client` 15 work alike, but have other types. These signatures admit both. */
-interface OfEitherClient<ContentType> {
-  readonly contentType: ContentType;
+interface OfEitherClient {
+  readonly contentType: PrometheusContentType;
   registerMetric(metric: object): void;
   getSingleMetric<Found = Metric>(name: string): Found | undefined;
   getMetricsAsArray<Found = MetricObject>(aggregator?: string): Found[];
@@ -22,6 +22,4 @@ interface OfEitherClient<ContentType> {
 }
 
 /** A registry that merges into one of `@prometheus-io/client`, or of its predecessor `prom-client` 15. */
-export interface MetricsRegistry<ContentType = PrometheusContentType>
-  extends Omit<Registry, keyof OfEitherClient<ContentType>>,
-    OfEitherClient<ContentType> {}
+export type MetricsRegistry = Registry<PrometheusContentType> & OfEitherClient;
