@@ -1,6 +1,6 @@
 /**
- * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, and the tables
- * in docs/reference/errors.md from the source. The output is committed, so users
+ * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, the tables
+ * in docs/reference/errors.md from the source, and llms.txt from the manual. The output is committed, so users
  * and `npm test` do not need the generator. Tests check that it is current.
  */
 import { spawnSync } from 'node:child_process';
@@ -8,6 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { errorReference } from './error-reference.mjs';
+import { llmsText } from './llms-txt.mjs';
 import { builtPath } from './programs.mjs';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
@@ -46,4 +47,5 @@ async function writeErrorPage() {
 if (process.argv[1] === import.meta.filename) {
   generate(join(folder, 'gen'));
   await writeErrorPage();
+  writeFileSync(join(root, 'llms.txt'), llmsText());
 }
