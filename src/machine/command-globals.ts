@@ -1,9 +1,9 @@
 /**
- * Makes `Date` and `Math.random()` deterministic while a command runs, for the helpers and libraries that
- * it calls. Commands are synchronous, so no other code sees the replacements. Code that keeps one, such as
+ * Makes `Date`, `Temporal.Now` and `Math.random()` deterministic while a command runs, for the helpers and libraries
+ * that it calls. Commands are synchronous, so no other code sees the replacements. Code that keeps one, such as
  * a module that a command loads, gets the real values from it afterwards.
  *
- * The same replacement of `Date` shows whether a live query reads the clock.
+ * The same replacement of the clocks shows whether a live query reads the clock.
  */
 import type { CommandScope } from './context.ts';
 
@@ -48,13 +48,30 @@ const dateOf = replacing<DateConstructor>(
     }),
 );
 
+const temporalNowOf = replacing<typeof Temporal.Now>((now) => {
+  const instant = (): Temporal.Instant => {
+    const timeMs = commandTimeMs();
+    return timeMs === undefined ? now.instant() : Temporal.Instant.fromEpochMilliseconds(timeMs);
+  };
+  const zoned = (zone: Temporal.TimeZoneLike = now.timeZoneId()) =>
+    instant().toZonedDateTimeISO(zone);
+  return {
+    timeZoneId: () => now.timeZoneId(),
+    instant,
+    zonedDateTimeISO: zoned,
+    plainDateTimeISO: (zone) => zoned(zone).toPlainDateTime(),
+    plainDateISO: (zone) => zoned(zone).toPlainDate(),
+    plainTimeISO: (zone) => zoned(zone).toPlainTime(),
+  };
+});
+
 export function withCommandGlobals<Result>(scope: CommandScope, run: () => Result): Result {
   if (!canReplaceGlobals()) return run();
   const [outer, { random }] = [running, Math];
   running = scope;
   Math.random = randomOf(random);
   try {
-    return withReplacedDate(run);
+    return withReplacedClocks(run);
   } finally {
     running = outer;
     Math.random = random;
@@ -68,16 +85,20 @@ export function watchingClock<Result>(run: () => Result): {
 } {
   if (!canReplaceGlobals()) return { result: run(), hasReadClock: true };
   const before = clockReads;
-  const result = withReplacedDate(run);
+  const result = withReplacedClocks(run);
   return { result, hasReadClock: clockReads !== before };
 }
 
-function withReplacedDate<Result>(run: () => Result): Result {
+function withReplacedClocks<Result>(run: () => Result): Result {
   const date = Date;
   // `date` may be a proxy, whose `now` must not end up in the class itself.
   const { prototype } = date;
   const dateClass = prototype.constructor as DateConstructor;
   const { now } = dateClass;
+  // Some runtimes lack it.
+  const temporal: { Now?: typeof Temporal.Now } = globalThis.Temporal ?? {};
+  const { Now } = temporal;
+  if (Now) temporal.Now = temporalNowOf(Now);
   globalThis.Date = dateOf(date);
   // For code that has kept `Date`, and for tests like `value.constructor === Date`.
   dateClass.now = nowOf(now);
@@ -85,6 +106,7 @@ function withReplacedDate<Result>(run: () => Result): Result {
   try {
     return run();
   } finally {
+    if (Now) temporal.Now = Now;
     globalThis.Date = date;
     dateClass.now = now;
     prototype.constructor = dateClass;

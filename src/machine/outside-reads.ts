@@ -42,7 +42,7 @@ export function outsideReads({ commands }: Pick<DefinitionFacts, 'commands'>): O
         command: name,
         reads,
         instead,
-        isReplaced: /Date|Math/.test(reads),
+        isReplaced: /Date|Temporal|Math/.test(reads),
       }));
     };
     return [...found(clock, 'time'), ...found(dice, 'random')];

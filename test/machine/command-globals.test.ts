@@ -32,6 +32,16 @@ test.each<[string, () => unknown]>([
   ['Date.now()', () => Date.now()],
   ['new Date()', () => Date.parse(new Date().toISOString())],
   ['Date()', () => Date.parse(Date())],
+  ['Temporal.Now.instant()', () => Temporal.Now.instant().epochMilliseconds],
+  ['a zoned time', () => Temporal.Now.zonedDateTimeISO('Asia/Tokyo').epochMilliseconds],
+  ['a plain time', () => Date.parse(`${Temporal.Now.plainDateTimeISO('+09:00').toString()}+09:00`)],
+  [
+    'a plain date and time',
+    () =>
+      Date.parse(
+        [Temporal.Now.plainDateISO('UTC'), 'T', Temporal.Now.plainTimeISO('UTC'), 'Z'].join(''),
+      ),
+  ],
   ['a saved Date', () => SavedDate.now()],
   ['a subclass', () => new (class extends Date {})().getTime()],
 ])("%s gives the entry's time", (_, read) => {
@@ -59,7 +69,7 @@ test("Math.random() depends only on the entry, and leaves the context's numbers 
 });
 
 test('the real ones are back after a command throws, also in what it has kept', () => {
-  const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random];
+  const globals = () => [Date, Date.now, Date.prototype.constructor, Temporal.Now, Math.random];
   const before = globals();
   let kept!: [DateConstructor, () => number, () => number];
   applied(() => {

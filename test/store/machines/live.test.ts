@@ -84,6 +84,7 @@ describe('a live query', () => {
   const { Date: KeptDate } = globalThis;
   it.each<[string, () => unknown, number]>([
     ['Date.now()', () => Date.now(), 30],
+    ['Temporal.Now', () => Temporal.Now.instant().epochMilliseconds, 30],
     ['new Date()', () => new Date(), 30],
     ['Date()', () => Date(), 30],
     ['now() of a kept Date', () => KeptDate.now(), 30],
