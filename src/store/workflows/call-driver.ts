@@ -53,7 +53,9 @@ export async function drive(run: Run, call: Call): Promise<void> {
 /** What a call must wait for before it starts anything. */
 function clearanceFor(run: Run, call: Call, known: Step | undefined): Promise<unknown> | undefined {
   const { ref, branch } = call;
-  if (run.link.host.context.workflow === undefined || isMarker(ref)) return undefined;
+  if (isMarker(ref)) return undefined;
+  if (run.link.host.context.workflow === undefined)
+    return ref.kind === 'step' ? run.caughtSteps.beforeStep() : undefined;
   const mayDiffer =
     known === undefined && (run.patches.isInDoubt || run.history.behind(branch) !== undefined);
   const startsWork = known === undefined || ref.kind === 'step';

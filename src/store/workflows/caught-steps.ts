@@ -1,9 +1,9 @@
 /**
- * A plain queue does not record a step's error, so that the item's next attempt runs the step again. But if the
- * handler has caught it and suspends, the resume must take the same path, or it could charge a second way.
- * If the attempt then fails for that error after all, the record is removed again.
+ * A plain queue's step fails without a record, so that the item's next attempt runs it again. But once the handler
+ * has caught the error and goes on, a replay must take the same path, or it could charge a second way. So the failure
+ * is recorded before the next step or suspension, and removed again if the attempt may have failed for it.
  */
-import type { StepRef } from '../../primitives/workflow/step-record.ts';
+import type { Step, StepRef } from '../../primitives/workflow/step-record.ts';
 import { failStep } from '../../primitives/workflow/workflow-steps.ts';
 import { recordFailure } from '../items/recorded-failure.ts';
 import type { Call } from './branch.ts';
@@ -11,6 +11,8 @@ import type { History } from './history.ts';
 import type { StepCommands } from './step-commands.ts';
 import type { HostLink } from './step-host.ts';
 import type { StepRecords } from './step-records.ts';
+
+const hasCallback = ({ kind, child }: Step): boolean => kind === 'step' && !child;
 
 export class CaughtSteps {
   readonly #link: HostLink;
@@ -40,6 +42,11 @@ export class CaughtSteps {
     return this.#recording;
   }
 
+  /** What a new step or child must wait for. Release 0.9 would replay such a record in every attempt. */
+  beforeStep(): Promise<boolean> | undefined {
+    return this.#mayReopen ? this.record() : undefined;
+  }
+
   /** Call it when the handler gets a recorded failure. */
   replayed({ order }: Call): void {
     this.#lastFailures.add(order);
@@ -50,30 +57,48 @@ export class CaughtSteps {
     if (kind !== 'sleep' && this.#lastFailures.size > 0) this.#lastFailures.clear();
   }
 
-  /**
-   * The `order` of each recorded failure that the next attempt must not replay: the one that the handler has
-   * rethrown, or if it throws an error of its own, those that only sleeps have followed.
-   */
+  /** The `order` of each recorded failure that the next attempt must not replay. */
   reruns(thrower: Call | undefined, history: History): number[] {
-    const { workflow, core } = this.#link.host.context;
-    if (workflow !== undefined) return [];
+    if (this.#link.host.context.workflow !== undefined) return [];
     const steps = [...this.#records.all()];
     // A replay that has ended early has not shown what followed.
-    if (thrower === undefined && !steps.every((step) => history.hasReached(step))) return [];
-    const orders = thrower === undefined ? this.#lastFailures : new Set([thrower.order]);
+    const hasReachedAll = steps.every((step) => history.hasReached(step));
+    const keptOrder = this.#keptOrder(steps, thrower, history);
+    const isNeeded = (order: number): boolean =>
+      order > keptOrder ||
+      (thrower ? order === thrower.order : hasReachedAll && this.#lastFailures.has(order));
     const failed = steps.filter(
       ({ failure, order }) => failure !== undefined && order !== undefined,
     );
-    const reruns = failed.filter(
-      ({ kind, child, order }) => kind === 'step' && !child && orders.has(order),
-    );
+    const reruns = failed.filter((step) => hasCallback(step) && isNeeded(step.order!));
     // Below that level, the store would also remove the failures that the handler has dealt with.
-    const isExact = core.executor.cluster.has('caught-steps') || reruns.length === failed.length;
+    const isExact = this.#mayReopen || reruns.length === failed.length;
     return isExact ? reruns.map(({ order }) => order!) : [];
   }
 
+  /**
+   * The handler has dealt with the failures up to this `order`: it has waited since, or an earlier execution
+   * got further, or it has completed another step and fails for a later one.
+   */
+  #keptOrder(steps: readonly Step[], thrower: Call | undefined, history: History): number {
+    // A replayed failure has an `order`.
+    const isFresh = thrower !== undefined && thrower.order === undefined;
+    const thrownAt = isFresh ? (this.#records.get(thrower.key)?.order ?? Infinity) : 0;
+    const progressOf = (step: Step): number => {
+      const { order = 0, failure } = step;
+      // A pending sleep or wait has no `order` yet.
+      if (!history.hasReached(step)) return step.order ?? this.#records.header.ended ?? 0;
+      return !hasCallback(step) || (failure === undefined && order < thrownAt) ? order : 0;
+    };
+    return steps.reduce((max, step) => Math.max(max, progressOf(step)), 0);
+  }
+
+  get #mayReopen(): boolean {
+    return this.#link.host.context.core.executor.cluster.has('caught-steps');
+  }
+
   async #recordAll(): Promise<boolean> {
-    const isCaught = this.#link.host.context.core.executor.cluster.has('caught-steps') || undefined;
+    const isCaught = this.#mayReopen || undefined;
     const steps = await Promise.all(
       this.#unrecorded.splice(0).map(({ call, failure }) => {
         const args = { attempt: 1, failure, durationMs: 0, isCaught };
@@ -81,6 +106,6 @@ export class CaughtSteps {
       }),
     );
     for (const step of steps) if (step !== undefined) this.#records.set(step);
-    return !steps.includes(undefined);
+    return !steps.includes(undefined) && (this.#unrecorded.length === 0 || this.#recordAll());
   }
 }

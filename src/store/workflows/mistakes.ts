@@ -23,7 +23,7 @@ const advice = {
   runWritesInStep: "inside a step, so a replay would lose those writes: use the step's own writes",
   lateStepWrites: 'after that step had ended, so they are lost: await that work inside the step',
   unawaitedCall:
-    'had ended, so that work would be lost: await every call, and use run.map() instead of forEach(), and run.race() instead of Promise.race() or a timeout wrapper',
+    'had ended, so that work would be lost: await every call, and use run.map() instead of forEach() or a limiter such as p-limit, and run.race() instead of Promise.race() or a timeout wrapper',
 } as const;
 
 export type Mistake = keyof typeof advice;

@@ -1,6 +1,6 @@
 /** What a handler may do after one of its calls has failed, and results that cannot be stored. */
 import { describe, expect, it } from 'vitest';
-import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
+import { type ItemRun, PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { fail, rejects, rig } from '../support/rig.ts';
 
@@ -218,6 +218,77 @@ describe("a plain queue's caught step", () => {
       await t.queue.push(1);
       await t.pass(10_000);
       expect(t.seen).toEqual(['card', 'invoice', 'ship', ...(level ? [] : ['ship'])]);
+    });
+  });
+
+  describe('without a sleep', () => {
+    /** Each step fails at its first call. */
+    const flaky = (run: ItemRun, t: Rig, name: string) =>
+      run.step(name, () => (t.seen.push(name) === t.seen.indexOf(name) + 1 ? fail() : undefined));
+    const pay = (run: ItemRun, t: Rig) =>
+      flaky(run, t, 'card').catch(() => run.step('invoice', () => t.seen.push('invoice')));
+
+    /** Stops the first worker after `code`, and lets a second one go on with `end`. */
+    async function stoppedAfter(code: typeof pay, end: (outcome: unknown) => unknown) {
+      const t = rig();
+      const stop = new AbortController();
+      const handler = async (_: unknown, run: ItemRun) => {
+        const outcome = await code(run, t);
+        await run.step('ship', async ({ signal }) => {
+          while (!signal.aborted && !stop.signal.aborted) await t.sleep(10);
+        });
+        return end(outcome);
+      };
+      void t.queue.work(handler, { signal: stop.signal, drainMs: 0 });
+      const id = await t.queue.push(1);
+      await t.pass(100);
+      stop.abort();
+      await t.pass(100);
+      void t.queue.work(handler);
+      await t.within(10_000, t.queue.result(id));
+      return t.seen;
+    }
+
+    it('stays failed after a stop', async () => {
+      expect(await stoppedAfter(pay, () => {})).toEqual(['card', 'invoice']);
+    });
+
+    it('runs again after a stop if the handler then throws an error of its own', async () => {
+      const send = (run: ItemRun, t: Rig) => flaky(run, t, 'mail').catch(() => -1);
+      const seen = await stoppedAfter(send as typeof pay, (outcome) => outcome === -1 && fail());
+      expect(seen).toEqual(['mail', 'mail']);
+    });
+
+    it('stays failed if a step after its fallback fails', async () => {
+      const t = rig();
+      void t.queue.work((_, run) => pay(run, t).then(() => flaky(run, t, 'ship')));
+      await t.within(5_000, t.queue.result(await t.queue.push(1)));
+      expect(t.seen).toEqual(['card', 'invoice', 'ship', 'ship']);
+    });
+
+    it('runs again if its fallback fails too', async () => {
+      const t = rig();
+      void t.queue.work((_, run) => flaky(run, t, 'card').catch(() => flaky(run, t, 'invoice')));
+      await t.within(5_000, t.queue.result(await t.queue.push(1)));
+      expect(t.seen).toEqual(['card', 'invoice', 'card']);
+    });
+
+    it.each<[string, number, (errors: unknown[]) => unknown]>([
+      ['the first error', 2, (errors) => errors[0]],
+      ['an error of its own', 2, (errors) => new AggregateError(errors)],
+      ['the last error', 3, (errors) => errors.at(-1)],
+    ])('all of a loop run again if it throws %s', async (_, attempts, choose) => {
+      const t = rig('native', { attempts });
+      void t.queue.work(async (_, run) => {
+        const errors: unknown[] = [];
+        for (const item of items) {
+          await flaky(run, t, item).catch((error) => errors.push(error));
+          await run.step(`log ${item}`, () => {});
+        }
+        if (errors.length > 0) throw choose(errors);
+      });
+      await t.within(10_000, t.queue.result(await t.queue.push(1)));
+      expect(t.seen.toSorted()).toEqual([...items, ...items].sort());
     });
   });
 

@@ -335,7 +335,7 @@ it('step(), sleep(), waitFor() and send() reject invalid arguments, and results 
   expect([state, attempts, steps.length, error]).toEqual([
     'failed',
     1,
-    127,
+    128, // with the caught failure of "s"
     expect.stringContaining('33554432'),
   ]);
 });
