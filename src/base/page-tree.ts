@@ -209,14 +209,22 @@ export class PageTree<Key, Value, Missing> {
   }
 
   /** Iterates in order. Changes ahead of the iterator's position are visible. */
-  *entries(range: TreeRange<Key> = wholeRange): IterableIterator<[Key, Value]> {
+  entries(range?: TreeRange<Key>): IterableIterator<[Key, Value]> {
+    return this.scan(pair, range);
+  }
+
+  /** Like {@link entries}, but yields what `pick` makes of each. */
+  *scan<Picked>(
+    pick: (key: Key, value: Value) => Picked,
+    range: TreeRange<Key> = wholeRange,
+  ): IterableIterator<Picked> {
     const { from, to, reverse = false } = range;
     const kind = this.#kind;
     let cursor = new Cursor(this.#root, kind, from, to, reverse);
     while (cursor.valid) {
       const { key } = cursor;
       const moves = this.#moves;
-      yield [key, cursor.value];
+      yield pick(key, cursor.value);
       if (moves === this.#moves) cursor.advance();
       else if (reverse) cursor = new Cursor(this.#root, kind, from, key, true);
       else {
@@ -430,4 +438,8 @@ class Cursor<Key, Value> implements TreeCursor<Key, Value> {
     this.#at = forward ? 0 : page.keys.length - 1;
     return true;
   }
+}
+
+export function pair<Key, Value>(key: Key, value: Value): [Key, Value] {
+  return [key, value];
 }

@@ -1,5 +1,7 @@
 /** Console calls that show the state and recent changes of typed state machines. */
+
 import { QuorateError } from '../base/errors.ts';
+import { pair } from '../base/page-tree.ts';
 import type { Changes } from '../machine/change-history.ts';
 import type { StateCell } from '../machine/collections.ts';
 import { jsonText } from '../machine/json-text.ts';
@@ -48,7 +50,7 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
     }
     if (fields.has('key')) {
       const entries = keysOfText(fields.text('key')).flatMap((wanted) => {
-        const [[key, value] = []] = table.entries({ from: wanted });
+        const [[key, value] = []] = table.scan(pair, { from: wanted });
         if (key === undefined || compareKeys(key, wanted) !== 0) return [];
         return { key: jsonText(key), value: jsonText(value) };
       });
@@ -56,7 +58,7 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
     }
     const from = fields.has('from') ? (decodeValue(fields.bytes('from')) as Key) : undefined;
     const entries: MachineEntry[] = [];
-    for (const [key, value] of table.entries({ from })) {
+    for (const [key, value] of table.scan(pair, { from })) {
       if (entries.length === itemsMax) return { entries, next: encodeValue(key).toBase64() };
       entries.push({
         ...(part.kind === 'list' ? {} : { key: jsonPreview(key) }),

@@ -6,7 +6,7 @@ import type { Key } from './key.ts';
 import { type Absent, absent, type ScanRange } from './key-tree.ts';
 import type { Part } from './parts.ts';
 import type { RunChecks } from './run-checks.ts';
-import type { CollectionTable } from './table.ts';
+import type { CollectionTable, Picker } from './table.ts';
 
 /** Returns undefined while no handler runs. */
 type CurrentChecks = () => RunChecks | undefined;
@@ -65,18 +65,15 @@ class CheckedTable implements CollectionTable {
     this.#checks()?.wrote(this, undefined);
   }
 
-  *entries(range?: ScanRange): IterableIterator<[Key, unknown]> {
+  scan<Picked>(pick: Picker<Picked>, range?: ScanRange): IterableIterator<Picked> {
     let [reads, isAlone] = [0, true];
-    for (const entry of this.unchecked.entries(range)) {
-      const [key, value] = entry;
+    return this.unchecked.scan((key, value) => {
       const checks = typeof value === 'object' && value !== null ? this.#checks() : undefined;
+      if (checks === undefined) return pick(key, value);
       // A scan meets each entry once, so only another call can have read it.
-      if (checks !== undefined) {
-        isAlone &&= checks.reads === reads++;
-        entry[1] = checks.read(this, key, value as object, isAlone);
-      }
-      yield entry;
-    }
+      isAlone &&= checks.reads === reads++;
+      return pick(key, checks.read(this, key, value as object, isAlone));
+    }, range);
   }
 
   end(reverse: boolean): [Key, unknown] | undefined {

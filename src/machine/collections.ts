@@ -4,6 +4,7 @@
  * on write and copied on read, so only methods such as `set` change the state. Only
  * commands may write.
  */
+import { pair } from '../base/page-tree.ts';
 import type { Key } from './key.ts';
 import { absent } from './key-tree.ts';
 import { scanRangeOf } from './range-options.ts';
@@ -67,15 +68,15 @@ export class StateMap<K extends Key, V> {
   }
 
   entries(): IterableIterator<[K, V]> {
-    return this.table.entries() as IterableIterator<[K, V]>;
+    return this.table.scan(pair) as IterableIterator<[K, V]>;
   }
 
-  *keys(): IterableIterator<K> {
-    for (const [key] of keysOf(this.table).entries()) yield key as K;
+  keys(): IterableIterator<K> {
+    return keysOf(this.table).scan((key) => key as K);
   }
 
-  *values(): IterableIterator<V> {
-    for (const [, value] of this.entries()) yield value;
+  values(): IterableIterator<V> {
+    return this.table.scan((_, value) => value as V);
   }
 
   [Symbol.iterator](): IterableIterator<[K, V]> {
@@ -90,7 +91,7 @@ export class StateOrderedMap<K extends Key, V> extends StateMap<K, V> {
     const range = scanRangeOf(options, this.table);
     let { limit: left = Number.POSITIVE_INFINITY } = options;
     if (left <= 0) return;
-    for (const entry of this.table.entries(range)) {
+    for (const entry of this.table.scan(pair, range)) {
       yield entry as [K, V];
       if (--left <= 0) return;
     }
@@ -137,8 +138,8 @@ export class StateSet<E extends Key> {
     this.#table.clear();
   }
 
-  *values(): IterableIterator<E> {
-    for (const [element] of this.#table.entries()) yield element as E;
+  values(): IterableIterator<E> {
+    return this.#table.scan((element) => element as E);
   }
 
   [Symbol.iterator](): IterableIterator<E> {
@@ -208,8 +209,8 @@ export class StateList<V> {
     this.#table.clear();
   }
 
-  *values(): IterableIterator<V> {
-    for (const [, value] of this.#table.entries()) yield value as V;
+  values(): IterableIterator<V> {
+    return this.#table.scan((_, value) => value as V);
   }
 
   [Symbol.iterator](): IterableIterator<V> {

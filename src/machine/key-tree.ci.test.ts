@@ -133,7 +133,7 @@ describe('a page tree', () => {
     const table = sortedTable<number>();
     expect(table.delete(Uint8Array.of(1))).toBeUndefined();
     table.set(Uint8Array.of(1), 1);
-    expect([...table.entries()]).toEqual([[Uint8Array.of(1), 1]]);
+    expect([...table.scan((...entry) => entry)]).toEqual([[Uint8Array.of(1), 1]]);
   });
 
   test('copies a shared leaf when a key is read, then written after a snapshot', () => {

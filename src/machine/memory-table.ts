@@ -4,7 +4,7 @@ import { freezeValue, peekValue, thawValue } from './frozen-value.ts';
 import { everything, type Journal, type Recorder } from './journal.ts';
 import { freezeKey, type Key, thawKey } from './key.ts';
 import { type Absent, absent, type KeyTreeView, keyTree, type ScanRange } from './key-tree.ts';
-import type { FrozenTable, Table, TableInit } from './table.ts';
+import type { FrozenTable, Picker, Table, TableInit } from './table.ts';
 import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 
 interface Emptied {
@@ -74,8 +74,8 @@ export class MemoryTable implements Table, Recorder {
     this.#journal.record(this, everything, before, absent);
   }
 
-  *entries(range?: ScanRange): IterableIterator<[Key, unknown]> {
-    for (const [key, frozen] of this.#tree.entries(range)) yield [thawKey(key), thawValue(frozen)];
+  scan<Picked>(pick: Picker<Picked>, range?: ScanRange): IterableIterator<Picked> {
+    return this.#tree.scan((key, frozen) => pick(thawKey(key), thawValue(frozen)), range);
   }
 
   end(reverse: boolean): [Key, unknown] | undefined {

@@ -19,7 +19,7 @@ import { type Key, thawKey } from './key.ts';
 import { keyBytes, keyFromBytes } from './key-bytes.ts';
 import { type Absent, absent, type ScanRange } from './key-tree.ts';
 import { localFailure } from './local-failure.ts';
-import type { FrozenTable, Table, TableInit } from './table.ts';
+import type { FrozenTable, Picker, Table, TableInit } from './table.ts';
 import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue } from './value-writer.ts';
@@ -130,14 +130,14 @@ export class StoredTable implements Table, Recorder {
 
   /** Deletes entries one by one, because a store has no faster way that can be undone. */
   clear(): void {
-    for (const [key] of this.entries()) this.delete(key);
+    for (const key of this.scan((key) => key)) this.delete(key);
   }
 
-  *entries(range: ScanRange = {}): IterableIterator<[Key, unknown]> {
+  *scan<Picked>(pick: Picker<Picked>, range: ScanRange = {}): IterableIterator<Picked> {
     let bounds = this.#bounds(range);
     for (let ahead = 8; ; ahead = Math.min(2 * ahead, READ_AHEAD_MAX)) {
       const pairs = read(this.#storage, bounds, ahead);
-      for (const { key, value } of pairs) yield [this.#key(key), decodeValue(value)];
+      for (const { key, value } of pairs) yield pick(this.#key(key), decodeValue(value));
       const last = pairs.at(-1)?.key;
       if (last === undefined || pairs.length < ahead) return;
       bounds =

@@ -15,6 +15,9 @@ export interface FrozenTable {
   entries(): IterableIterator<[Key, unknown]>;
 }
 
+/** Each layer of a scan wraps this function, because a generator for each would double the scan's cost. */
+export type Picker<Picked> = (key: Key, value: unknown) => Picked;
+
 /** What a collection needs of its table. */
 export interface CollectionTable {
   readonly size: number;
@@ -28,8 +31,8 @@ export interface CollectionTable {
   /** Returns whether the key existed. */
   delete(key: Key): boolean;
   clear(): void;
-  /** Yields keys and values that are safe to return to readers. */
-  entries(range?: ScanRange): IterableIterator<[Key, unknown]>;
+  /** Yields what `pick` makes of each key and value, which are safe to return to readers. */
+  scan<Picked>(pick: Picker<Picked>, range?: ScanRange): IterableIterator<Picked>;
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
   /**

@@ -4,7 +4,7 @@ import { freezeValue, peekValue, thawValue } from '../../machine/frozen-value.ts
 import { freezeKey, type Key, thawKey } from '../../machine/key.ts';
 import { type Absent, absent, type ScanRange } from '../../machine/key-tree.ts';
 import { entriesMaxDefault, type Part } from '../../machine/parts.ts';
-import type { CollectionTable } from '../../machine/table.ts';
+import type { CollectionTable, Picker } from '../../machine/table.ts';
 import { encodeValue } from '../../machine/value-writer.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { hasCode } from '../backends/calls/failures.ts';
@@ -75,12 +75,12 @@ export class FieldTable implements CollectionTable {
     while (entries.size > 0) this.#change(entries.first()![0], undefined);
   }
 
-  *entries(range?: ScanRange): IterableIterator<[Key, unknown]> {
-    for (const [key, entry] of this.#scanned().entries.entries(range)) {
+  scan<Picked>(pick: Picker<Picked>, range?: ScanRange): IterableIterator<Picked> {
+    return this.#scanned().entries.scan((key, entry) => {
       // An iterator that outlives its call would see other commands' changes.
       this.#init.scope();
-      yield [thawKey(key), this.#valueOf(entry)];
-    }
+      return pick(thawKey(key), this.#valueOf(entry));
+    }, range);
   }
 
   end(reverse: boolean): [Key, unknown] | undefined {
