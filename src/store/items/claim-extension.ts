@@ -46,10 +46,11 @@ export function keepingClaim<Result>(
   ending: Promise<Result>,
 ): Promise<Result> {
   const { core, queue } = context;
-  const renewIfFull = async (error: unknown): Promise<void> => {
-    const waitsForSpace = hasCode(error, 'no-space') && core.executor.cluster.isNative;
-    if (waitsForSpace) await core.executor.run(reportProgress, { queue, claim });
-  };
-  ending.catch(renewIfFull).catch((err) => core.logger.debug({ err }, 'could not renew a claim'));
+  ending.catch((error: unknown) => {
+    if (!hasCode(error, 'no-space') || !core.executor.cluster.isNative) return;
+    core.executor
+      .run(reportProgress, { queue, claim })
+      .catch((err: unknown) => core.logger.debug({ err }, 'could not renew a claim'));
+  });
   return ending;
 }

@@ -10,6 +10,13 @@ import type { Listeners } from './work-options.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 
+/** The batch whose handler an attempt shares. */
+export interface AttemptBatch<Attempt> {
+  aborted(attempt: Attempt): void;
+  reported(): void;
+  shares(attempt: Attempt): boolean;
+}
+
 export interface AttemptOwner<Attempt extends StepHost & Pick<ItemRun, 'progress'>> {
   readonly context: QueueContext;
   /** Fires when the worker stops starting handlers. */

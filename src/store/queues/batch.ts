@@ -4,11 +4,13 @@
  */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { ItemRun } from '../items/item-run.ts';
+import { nameOfWire } from '../backends/key-layout.ts';
+import { runIdOf } from '../items/held-item.ts';
 import { runWork } from '../runtime/handler-context.ts';
 import { HandlerSignal, withSignal } from '../runtime/handler-signal.ts';
 import { Work } from '../runtime/work.ts';
 import type { BatchItem, BatchRun } from './batch-options.ts';
+import type { Handling } from './handling.ts';
 import type { ItemAttempt } from './item-attempt.ts';
 import { isStuck } from './stuck-handlers.ts';
 
@@ -53,7 +55,7 @@ export class Batch {
     for (const attempt of this.#attempts) {
       attempt.batch = this;
       void attempt
-        .run(bodies[attempt.details.blob]!, (value, run) => this.#join(attempt, value, run))
+        .run(bodies[attempt.details.blob]!, (handling) => this.#join(attempt, handling))
         .then(() => this.#arrived(attempt));
     }
   }
@@ -82,8 +84,9 @@ export class Batch {
     return this.#members.get(attempt)?.failure?.isShared === true;
   }
 
-  #join(attempt: ItemAttempt, value: unknown, run: ItemRun): Promise<void> {
-    const { id, name, tenant, group, writes } = run;
+  #join(attempt: ItemAttempt, { value, writes }: Handling<ItemAttempt>): Promise<void> {
+    const { details } = attempt;
+    const id = runIdOf(attempt);
     const fail = (error: unknown): void => {
       if (this.#hasReturned)
         throw new QuorateError(
@@ -93,7 +96,16 @@ export class Batch {
       member.failure ??= { error };
     };
     const member: Member = {
-      item: { id, name, value, attempt: run.attempt, tenant, group, writes, fail },
+      item: {
+        id,
+        name: details.name,
+        value,
+        attempt: details.attempt,
+        tenant: details.tenant && nameOfWire(details.tenant),
+        group: details.group ? nameOfWire(details.group) : undefined,
+        writes: writes.root(),
+        fail,
+      },
       outcome: Promise.withResolvers(),
     };
     this.#members.set(attempt, member);

@@ -4,15 +4,16 @@ import { countOfWire } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { shortLived } from '../../base/short-lived.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import { toText } from '../../primitives/byte-string.ts';
+import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
+import { queuePrefix } from '../../primitives/record-keys.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
-import { originOf, runIdOf } from '../items/held-item.ts';
+import { type HeldItem, originOf, runIdOf } from '../items/held-item.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import { jobWork } from '../items/job-work.ts';
 import { postponeMsOf } from '../items/pause-times.ts';
-import type { QueueContext } from '../items/queue-context.ts';
 import { OutputWriter } from '../output/output-writer.ts';
+import { handlerContext } from '../runtime/handler-context.ts';
 import { HandlerSignal, withSignal } from '../runtime/handler-signal.ts';
 import type { Work } from '../runtime/work.ts';
 import { checkedJsonText } from '../values/formats.ts';
@@ -84,8 +85,17 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     return steps;
   }
 
-  /** The handler's second argument. */
-  createRun(key: string): ItemRun {
+  /** The item's documented key. */
+  get key(): ByteString {
+    return `${queuePrefix}${this.host.context.queue}/waiting/${this.host.claim.id}`;
+  }
+
+  call(handler: (value: unknown, run: ItemRun) => unknown): unknown {
+    const context = { work: this.work, signals: [this.signal] };
+    return handlerContext.enter(context, () => handler(this.value, this.#createRun()));
+  }
+
+  #createRun(): ItemRun {
     const { attempt, claim, context, details } = this.host;
     const { clock, executor } = context.core;
     // The response to the claim has just updated the cluster time.
@@ -98,7 +108,7 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
       attempt,
       attemptsMax: countOfWire(details.attemptsMax ?? context.policy.attempts),
       pushedAt: details.pushedMs === undefined ? undefined : new Date(details.pushedMs + offsetMs),
-      key: claim.key === undefined ? key : toText(claim.key),
+      key: toText(claim.key ?? this.key),
       fencingToken: claim.token,
       writes: this.writes.root(),
       finish: this.signal.finish,
@@ -168,17 +178,16 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
 }
 
 /** Handlers often return something by accident, so an unusable result does not fail the item. */
-export function resultOf(
-  { core }: QueueContext,
-  fields: object,
-  value: unknown,
-): string | undefined {
+export function resultOf(item: HeldItem, value: unknown): string | undefined {
   if (value === undefined) return undefined;
   try {
     const result = checkedJsonText(value);
     return result.length <= resultLengthMax ? result : resultNotKept;
   } catch (err) {
-    core.logger.debug({ ...fields, err }, 'the result of a queue item is not JSON');
+    item.context.core.logger.debug(
+      { ...item.logFields, err },
+      'the result of a queue item is not JSON',
+    );
     return resultNotKept;
   }
 }

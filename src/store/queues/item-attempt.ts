@@ -2,14 +2,11 @@
 
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { has } from '../../base/prototypes.ts';
-import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
 import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { Ending } from '../../primitives/queue/wind-down.ts';
 import { releaseItem, reportProgress } from '../../primitives/queue/work.ts';
-import { queuePrefix } from '../../primitives/record-keys.ts';
 import { resumeItem } from '../../primitives/workflow/steps.ts';
 import { hasCode, isRejection } from '../backends/calls/failures.ts';
 import { nameOfWire } from '../backends/key-layout.ts';
@@ -17,13 +14,12 @@ import { keepingClaim } from '../items/claim-extension.ts';
 import { completeJob } from '../items/completion.ts';
 import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import type { ClaimOutput } from '../output/output-writer.ts';
-import { handlerContext } from '../runtime/handler-context.ts';
 import { type HandlerSignal, type Interruption, logVoid } from '../runtime/handler-signal.ts';
 import { latestLockScope } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../runtime/tracing.ts';
 import type { Work } from '../runtime/work.ts';
-import { decoded, jsonText } from '../values/formats.ts';
+import { decodeKeyValue, jsonText } from '../values/formats.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { MissingPatch } from '../workflows/patch-check.ts';
@@ -32,7 +28,7 @@ import type { Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
 import type { EncodedWrites } from '../writes/write-buffer.ts';
-import type { AttemptOwner, ItemHandler } from './attempt-owner.ts';
+import type { AttemptBatch, AttemptOwner } from './attempt-owner.ts';
 import { AttemptTimeout, type TimedAttempt } from './attempt-timeout.ts';
 import { awaitBackup, mustAwaitBackup } from './derived-start.ts';
 import { isFinalFailure, reportFailure } from './failure-report.ts';
@@ -40,11 +36,14 @@ import { Handling, resultNotKept, resultOf } from './handling.ts';
 import { isStuck } from './stuck-handlers.ts';
 
 interface Returned {
+  readonly hasThrown: false;
   readonly result: unknown;
   readonly writes: EncodedWrites | undefined;
 }
 /** Decided as soon as the handler settles, so a later signal changes nothing. */
-type Outcome = (Returned | { readonly error: unknown }) & { readonly isVoid: boolean };
+type Outcome = (Returned | { readonly hasThrown: true; readonly error: unknown }) & {
+  readonly isVoid: boolean;
+};
 
 const isEndRejected = (error: unknown): boolean =>
   isRejection(error) || hasCode(error, 'workflow-mismatch');
@@ -64,13 +63,7 @@ export class ItemAttempt implements TimedAttempt {
   longFromMs = 0;
   progressMs = 0;
   /** Set if the handler is that of a batch, which then decides when it is stuck. */
-  batch:
-    | {
-        aborted(attempt: ItemAttempt): void;
-        reported(): void;
-        shares(attempt: ItemAttempt): boolean;
-      }
-    | undefined;
+  batch: AttemptBatch<ItemAttempt> | undefined;
   readonly #owner: AttemptOwner<ItemAttempt>;
   readonly details: GrantDetails;
   readonly #span: OpenSpan | undefined;
@@ -140,40 +133,35 @@ export class ItemAttempt implements TimedAttempt {
   }
 
   /** Never rejects. It stays pending if the handler suspends. */
-  async run(body: Uint8Array, handler: ItemHandler<unknown>): Promise<void> {
+  async run(body: Uint8Array, start: (handling: Handling<ItemAttempt>) => unknown): Promise<void> {
     this.payload = body;
-    const { queue, format } = this.context;
     const { keptRuns } = this.#owner;
-    const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
     const handling = this.#handling;
     const { signal, work } = handling;
     let outcome: Outcome | undefined;
     try {
       if (keptRuns.has(this.id) && (await keptRuns.resume(this, (kept) => this.#adopt(kept))))
         return;
-      const value = await decoded(format, key, body);
-      handling.value = value;
+      handling.value = await decodeKeyValue(this.context.format, handling.key, body);
       if (this.details.hasSteps) await handling.runner().load();
       if ((!mustAwaitBackup(this) || (await this.#awaitBackup())) && this.#mayStart()) {
         this.#owner.listeners.onStarted?.(handling.info);
-        const handle = () =>
-          handlerContext.enter({ work, signals: [signal] }, () =>
-            handler(value, handling.createRun(key)),
-          );
-        const result = await (this.#span ? this.#span.enter(handle) : handle());
+        const result = await (this.#span
+          ? this.#span.enter(() => start(handling))
+          : start(handling));
         const isVoid = signal.voidedBy() !== undefined;
         handling.writes.close('handler');
         const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
-        outcome = { result, writes, isVoid };
+        outcome = { hasThrown: false, result, writes, isVoid };
       }
     } catch (error) {
-      outcome = { error, isVoid: signal.interruption !== undefined };
+      outcome = { hasThrown: true, error, isVoid: signal.interruption !== undefined };
     }
     handling.writer.close(true);
     work.settled();
     signal.end();
     // If the run stayed in memory while it was suspended, a later attempt has taken it over.
-    return handling.host.#settle(outcome);
+    void handling.host.#settle(outcome);
   }
 
   #awaitBackup(): Promise<boolean> {
@@ -200,7 +188,7 @@ export class ItemAttempt implements TimedAttempt {
     const isVoid = outcome?.isVoid === true;
     if (outcome !== undefined && postponeMs === undefined && !isVoid)
       steps?.patches.checkEnd(steps.root, outcome);
-    if (outcome !== undefined && has(outcome, 'error')) {
+    if (outcome?.hasThrown) {
       const { error } = outcome;
       if (isSuspended) return steps.state.threwLate(error);
       const isLast = !isVoid && isFinalFailure(this, { err: error, steps, isFatal: this.#isFatal });
@@ -399,7 +387,7 @@ export class ItemAttempt implements TimedAttempt {
   async #complete(
     returned: Returned,
     isLate = false,
-    result = resultOf(this.context, this.logFields, returned.result),
+    result = resultOf(this, returned.result),
   ): Promise<boolean> {
     const { writes } = returned;
     const { core, queue, workflow } = this.context;

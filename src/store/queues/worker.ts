@@ -375,7 +375,8 @@ export class Worker implements AttemptOwner<ItemAttempt> {
           'a queue item was running when its worker died; retrying it alone',
         );
       }
-      if (task.batch === undefined) void attempt.run(blobs[details.blob]!, task.handler);
+      if (task.batch === undefined)
+        void attempt.run(blobs[details.blob]!, (handling) => handling.call(task.handler));
     }
     if (task.batch !== undefined && started.length > 0)
       new Batch(started, task.handler, this.abandonAfterMs).start(blobs);

@@ -209,14 +209,15 @@ export function decodeKeyValue<Value>(
   format: Format<Value, never>,
   key: ByteString,
   value: Uint8Array,
-  revision: number,
+  revision?: number,
 ): Value | Promise<Value> {
+  const fields = revision === undefined ? {} : { revision };
   if (format.decode !== strictText && format.decode !== parseJson)
-    return decoded(format, toText(key), value, { revision });
+    return decoded(format, toText(key), value, fields);
   try {
     return format.decode(value);
   } catch (cause) {
-    throw invalidValue(toText(key), cause, { revision });
+    throw invalidValue(toText(key), cause, fields);
   }
 }
 

@@ -96,6 +96,15 @@ const rootPart = { ranges: new Ranges({ prefix: new Uint8Array(0), own: false })
 /** Space for the command that wraps the writes. */
 const envelopeBytes = 2_048;
 
+class Content {
+  /** The buffered value of each key; undefined for a deletion. */
+  readonly keys = new Map<ByteString, Encoding | undefined>();
+  readonly pushes: PreparedPush[] = [];
+  readonly ttls = new Map<ByteString, number>();
+  readonly messages: PreparedMessage[] = [];
+  readonly events: ItemEvent[] = [];
+}
+
 export class WriteBuffer {
   /** Called for each write, to detect those that will be lost. */
   onWrite: (() => void) | undefined;
@@ -105,12 +114,8 @@ export class WriteBuffer {
   readonly #core: Core;
   readonly #spareOperations: number;
   readonly #hold: Hold | undefined;
-  /** The buffered value of each key; undefined for a deletion. */
-  readonly #keys = new Map<ByteString, Encoding | undefined>();
-  readonly #pushes: PreparedPush[] = [];
-  readonly #ttls = new Map<ByteString, number>();
-  readonly #messages: PreparedMessage[] = [];
-  readonly #events: ItemEvent[] = [];
+  /** Created on first use, because most handlers write nothing. */
+  #content: Content | undefined;
   #bytes = envelopeBytes;
   #closedOwner: string | undefined;
 
@@ -125,7 +130,14 @@ export class WriteBuffer {
   }
 
   get size(): number {
-    return this.#keys.size + this.#pushes.length + this.#messages.length + this.#events.length;
+    if (this.#content === undefined) return 0;
+    const { keys, pushes, messages, events } = this.#content;
+    return keys.size + pushes.length + messages.length + events.length;
+  }
+
+  get #all(): Content {
+    this.#content ??= new Content();
+    return this.#content;
   }
 
   /** The size of the writes, without values that are still being encoded. */
@@ -135,7 +147,7 @@ export class WriteBuffer {
 
   /** What the buffer holds for a key, if anything. */
   pending(key: ByteString): { readonly value: Encoding | undefined } | undefined {
-    return this.#keys.has(key) ? { value: this.#keys.get(key) } : undefined;
+    return this.#all.keys.has(key) ? { value: this.#all.keys.get(key) } : undefined;
   }
 
   /** A `Writes` object for text values, whose keys have no keyspace prefix. */
@@ -154,19 +166,19 @@ export class WriteBuffer {
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
         const prepared = this.#derive(queue.prepare(value, options), value);
-        this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
+        this.#append(this.#all.pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
         return prepared.id;
       },
       publish: (topic, value) => {
         const prepared = topic.prepareMessage(value);
-        this.#append(this.#messages, prepared, stringifyJson(prepared.message).length);
+        this.#append(this.#all.messages, prepared, stringifyJson(prepared.message).length);
       },
       send: (queue, id, name, ...[event = null, options = {}]) => {
         const prepared = queue.prepareEvent(id, name, event, options);
         if (this.#grow({ operations: 1, bytes: stringifyJson(prepared).length }))
-          this.#events.push(prepared);
+          this.#all.events.push(prepared);
       },
       in: (keyspace) => this.view(keyspace.part()),
     };
@@ -179,19 +191,19 @@ export class WriteBuffer {
 
   /** Whether it has events. They are delivered after all pushes, including later ones. */
   get hasEvents(): boolean {
-    return this.#events.length > 0;
+    return this.#all.events.length > 0;
   }
 
   /** Appends the writes of another buffer. */
   absorb(other: WriteBuffer): void {
-    for (const [key, value] of other.#keys) this.#set(key, value, other.#ttls.get(key));
-    for (const each of other.#pushes)
-      this.#append(this.#pushes, each, stringifyJson(each.push).length);
-    for (const each of other.#messages)
-      this.#append(this.#messages, each, stringifyJson(each.message).length);
-    for (const event of other.#events)
+    for (const [key, value] of other.#all.keys) this.#set(key, value, other.#all.ttls.get(key));
+    for (const each of other.#all.pushes)
+      this.#append(this.#all.pushes, each, stringifyJson(each.push).length);
+    for (const each of other.#all.messages)
+      this.#append(this.#all.messages, each, stringifyJson(each.message).length);
+    for (const event of other.#all.events)
       if (this.#grow({ operations: 1, bytes: stringifyJson(event).length }))
-        this.#events.push(event);
+        this.#all.events.push(event);
   }
 
   /** Returns a promise only for asynchronous formats. It rejects if they rejected a value. */
@@ -199,17 +211,18 @@ export class WriteBuffer {
     const puts: ByteString[] = [];
     const deletes: ByteString[] = [];
     const values: Encoding[] = [];
-    for (const [key, value] of this.#keys) {
+    for (const [key, value] of this.#all.keys) {
       (value === undefined ? deletes : puts).push(key);
       if (value !== undefined) values.push(value);
     }
-    for (const { body } of this.#pushes) values.push(body);
-    for (const { body } of this.#messages) values.push(body);
-    const pushes = this.#pushes.map(({ push }) => push);
+    for (const { body } of this.#all.pushes) values.push(body);
+    for (const { body } of this.#all.messages) values.push(body);
+    const pushes = this.#all.pushes.map(({ push }) => push);
     const changes: { -readonly [Name in keyof Changes]: Changes[Name] } = { puts, deletes, pushes };
-    if (this.#messages.length > 0) changes.messages = this.#messages.map(({ message }) => message);
-    if (this.#events.length > 0) changes.events = [...this.#events];
-    if (this.#ttls.size > 0) changes.ttls = [...this.#ttls];
+    if (this.#all.messages.length > 0)
+      changes.messages = this.#all.messages.map(({ message }) => message);
+    if (this.#all.events.length > 0) changes.events = [...this.#all.events];
+    if (this.#all.ttls.size > 0) changes.ttls = [...this.#all.ttls];
     if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
     return Promise.all(values).then((blobs) => ({ changes, blobs }));
   }
@@ -220,9 +233,7 @@ export class WriteBuffer {
   }
 
   clear(): void {
-    this.#keys.clear();
-    this.#ttls.clear();
-    for (const list of [this.#pushes, this.#messages, this.#events]) list.length = 0;
+    this.#content = undefined;
     this.#bytes = envelopeBytes;
   }
 
@@ -234,14 +245,14 @@ export class WriteBuffer {
 
   #set(key: ByteString, value: Encoding | undefined, ttlMs?: number): void {
     const ttlBytes =
-      (Number(ttlMs !== undefined) - Number(this.#ttls.has(key))) * (key.length + 20);
-    const previous = this.#keys.get(key);
-    const operations = this.#keys.has(key) ? 0 : 1;
+      (Number(ttlMs !== undefined) - Number(this.#all.ttls.has(key))) * (key.length + 20);
+    const previous = this.#all.keys.get(key);
+    const operations = this.#all.keys.has(key) ? 0 : 1;
     const bytes = ttlBytes + operations * (key.length + 6) + sizeOf(value) - sizeOf(previous);
     if (!this.#grow({ operations, bytes })) return;
-    this.#keys.set(key, value && this.#countLater(value, key));
-    if (ttlMs === undefined) this.#ttls.delete(key);
-    else this.#ttls.set(key, ttlMs);
+    this.#all.keys.set(key, value && this.#countLater(value, key));
+    if (ttlMs === undefined) this.#all.ttls.delete(key);
+    else this.#all.ttls.set(key, ttlMs);
   }
 
   #append<Item extends { readonly body: Encoding }>(
@@ -259,10 +270,10 @@ export class WriteBuffer {
     const hold = this.#hold;
     if (hold === undefined || ArrayBuffer.isView(value)) return value;
     const counted: Promise<Uint8Array> = value.then((encoded) => {
-      if (key !== undefined && this.#keys.get(key) !== counted) return encoded;
+      if (key !== undefined && this.#all.keys.get(key) !== counted) return encoded;
       if (!hold.add(encoded.length)) return encoded;
       this.#bytes += encoded.length;
-      if (key !== undefined) this.#keys.set(key, encoded);
+      if (key !== undefined) this.#all.keys.set(key, encoded);
       return encoded;
     });
     // `encode()` reports the error.
