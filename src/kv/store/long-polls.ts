@@ -34,6 +34,10 @@ export class LongPolls {
     this.#clock = clock;
   }
 
+  get isEmpty(): boolean {
+    return this.#channels.size === 0;
+  }
+
   /** Checks the poll now and after each notification, until it has a result or is cancelled. */
   add(poll: Poll, sink: Sink): Cancel {
     const waiter = { poll, sink };

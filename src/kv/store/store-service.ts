@@ -132,6 +132,7 @@ export class StoreService {
     machine.store.onDrop = (drop) => {
       if (host.isLeader()) drops.add(drop);
     };
+    machine.store.hasPolls = () => !this.#polls.isEmpty;
     machine.store.onApplied = (notified) => {
       for (const channel of notified) this.#polls.notify(channel);
       this.#advance();

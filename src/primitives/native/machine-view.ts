@@ -59,6 +59,8 @@ export class MachineView implements NativeView {
   /** The binary values that the current call has added to the response. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
+  /** False while no query waits on this member, as on a follower. It must decide nothing but `notified`. */
+  hasPolls = true;
   reportDrop: (drop: Drop) => void = () => {};
   /** The leases already authorized in this log entry. */
   readonly authorizedLeases = new Set<string>();
@@ -273,7 +275,7 @@ export class MachineView implements NativeView {
   }
 
   notify(channel: string): void {
-    this.notified.add(channel);
+    if (this.hasPolls) this.notified.add(channel);
   }
 
   /** Writes the buffered key changes at one revision. */

@@ -111,6 +111,8 @@ export class StoreMachine {
    * included, through `withAdditions`.
    */
   onApplied: (notified: ReadonlySet<string>) => void = () => {};
+  /** Whether any query waits for a notification. */
+  hasPolls: () => boolean = () => true;
   /** Called for an unexpected exception that does not stop the member. */
   onBug: (error: unknown) => void = () => {};
   /** Called while a command drops events, on every member, and again if the log is replayed. */
@@ -360,6 +362,7 @@ export class StoreMachine {
     this.expired.observe(format.nowMs);
     format.nowMs = Math.max(format.nowMs, nowMs);
     view.nowMs = format.nowMs;
+    view.hasPolls = this.hasPolls();
     if (view.authorizedLeases.size > 0) view.authorizedLeases.clear();
     view.budget.renew();
     view.space = Math.max(space, this.#state.model.isFull ? spaceLevels.full : spaceLevels.free);

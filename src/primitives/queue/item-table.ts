@@ -35,6 +35,9 @@ export class ItemTable {
   /** The id prefix of the pack used last. Reusing its key saves building and hashing a string. */
   #stem: ByteString | undefined;
   #packKey = '';
+  /** The same for the pack before it. Completions alternate between the newest pack and the oldest, which retention empties. */
+  #otherStem: ByteString | undefined;
+  #otherKey = '';
   /**
    * The id used last within that pack, cached because one command looks the same id up many times.
    */
@@ -131,24 +134,24 @@ export class ItemTable {
   /** Returns whether the id is packed, and then points `#packKey` and `#digit` at it. */
   #select(id: ByteString): boolean {
     if (id === this.#packedId) return true;
-    const stem = this.#stem;
-    if (stem?.length === id.length - 1 && id.startsWith(stem)) {
-      const digit = digitOf(id);
-      if (digit < 0) return false;
-      this.#packedId = id;
-      this.#digit = digit;
-      return true;
-    }
     if (id === this.#ownId) return false;
-    if (!packedId.test(id)) {
+    const stem = id.slice(0, -1);
+    const digit = digitOf(id);
+    const isCurrent = stem === this.#stem;
+    const isOther = !isCurrent && stem === this.#otherStem;
+    if (digit < 0 || !(isCurrent || isOther || packedId.test(id))) {
       this.#ownId = id;
       this.#ownKey = this.#prefix + id;
       return false;
     }
     this.#packedId = id;
-    this.#digit = digitOf(id);
-    this.#stem = id.slice(0, -1);
-    this.#packKey = packMark + this.#prefix + this.#stem;
+    this.#digit = digit;
+    if (isCurrent) return true;
+    const key = isOther ? this.#otherKey : packMark + this.#prefix + stem;
+    this.#otherStem = this.#stem;
+    this.#otherKey = this.#packKey;
+    this.#stem = stem;
+    this.#packKey = key;
     return true;
   }
 

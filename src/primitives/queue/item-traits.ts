@@ -39,8 +39,16 @@ export type Traits = { [Name in keyof typeof traitFields]?: is.Infer<(typeof tra
 
 const names = Object.keys(traitFields) as (keyof Traits)[];
 
+/** A job passes here five times, and named fields are read far quicker than those of a list. A test checks that none is missing. */
+function mayHaveTraits(item: Readonly<Traits>): boolean {
+  const { version, incarnation, name, retryMs, backoff, retryDefaults } = item;
+  const some = version ?? incarnation ?? name ?? retryMs ?? backoff ?? retryDefaults;
+  return (some ?? item.keepCompleted ?? item.keepFailed ?? item.tenant) !== undefined;
+}
+
 /** Only the traits that are set, or undefined if there are none. */
 export function traitsOf(item: Readonly<Traits>): Traits | undefined {
+  if (!mayHaveTraits(item)) return undefined;
   let traits: Record<string, unknown> | undefined;
   for (const name of names) {
     if (!Object.hasOwn(item, name) || item[name] === undefined) continue;
