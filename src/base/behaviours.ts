@@ -106,6 +106,7 @@ const behaviours = {
     'caught-steps',
     'deterministic-globals',
     'marked-journals',
+    'packed-jobs',
     'tenants',
     'unstorable-children',
     'worker-settings',

@@ -181,6 +181,15 @@ export function definedValues(object: object): unknown[] {
   return values;
 }
 
+/** The length of {@link definedValues}, without the array. */
+export function definedCount(object: object): number {
+  let count = 0;
+  for (const name in object)
+    if (isOwn.call(object, name) && (object as Record<string, unknown>)[name] !== undefined)
+      count++;
+  return count;
+}
+
 /** Like `name in value`, but ignores what the host program added to built-in prototypes. */
 export function has<Value extends object, Name extends PropertyKey>(
   value: Value,

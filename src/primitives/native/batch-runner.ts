@@ -9,6 +9,7 @@ import {
   commandsShape,
   decodeMessage,
   isWireError,
+  unpackedShape,
   unpipelinedShape,
   type WireCall,
   type WireError,
@@ -98,7 +99,8 @@ export class BatchRunner {
   #apply(batch: Uint8Array): AppliedBatch | undefined {
     const view = this.#view;
     const isGuarded = view.has('guarded-batches');
-    const shape: typeof commandsShape = isGuarded ? commandsShape : unpipelinedShape;
+    const guardedShape = view.has('packed-jobs') ? commandsShape : unpackedShape;
+    const shape: typeof commandsShape = isGuarded ? guardedShape : unpipelinedShape;
     const { header, blobs } = decodeMessage(batch, shape);
     const { client, sequence, sinceMs, calls, unacknowledged } = header;
     const user = fromText(view.identity?.user ?? '');

@@ -8,6 +8,7 @@ import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import * as is from '../shape.ts';
+import { JobUnpacker, packedMark } from './packed-jobs.ts';
 
 export const messageKinds = {
   response: 0,
@@ -63,6 +64,21 @@ function callsShape(value: unknown): value is readonly WireCall[] {
   return true;
 }
 
+/** Like {@link callsShape}, but first replaces each packed command with its calls. */
+function packedCallsShape(value: unknown): value is readonly WireCall[] {
+  if (!Array.isArray(value) || value.length > batchCallsMax) return false;
+  if (!value.some(isPacked)) return callsShape(value);
+  const unpacker = new JobUnpacker();
+  for (const each of value.splice(0)) {
+    if (!isPacked(each)) value.push(each);
+    else if (!unpacker.unpack(each, value)) return false;
+  }
+  return callsShape(value);
+}
+
+const isPacked = (call: unknown): call is unknown[] =>
+  Array.isArray(call) && call[0] === packedMark;
+
 /**
  * The most batches that a client has in flight. The store keeps the results of that many for
  * retries.
@@ -80,14 +96,19 @@ const commandsFields = {
   calls: callsShape,
 };
 
-export const commandsShape = is.object({
+const pipelinedFields = {
   ...commandsFields,
   /**
    * How many of the preceding batches are still in flight. If present, this batch runs only if the
    * previous one ran last and ran completely. Otherwise it returns no results.
    */
   unacknowledged: is.optional(is.between(1, partsInFlightMax - 1)),
-});
+};
+
+export const commandsShape = is.object({ ...pipelinedFields, calls: packedCallsShape });
+
+/** The shape of a batch before release 0.10. */
+export const unpackedShape = is.object(pipelinedFields);
 
 /** The shape of a batch before release 0.4. */
 export const unpipelinedShape = is.object(commandsFields);

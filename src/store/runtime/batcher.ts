@@ -14,7 +14,7 @@
 
 import { type Behaviour, releaseOf } from '../../base/behaviours.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { numberJson, stringifyJson } from '../../base/json.ts';
+import { numberJson } from '../../base/json.ts';
 import { randomId } from '../../ports/random.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import {
@@ -27,7 +27,6 @@ import {
   messageKinds,
   partsInFlightMax,
   type Response,
-  sameCall,
   tooLarge,
 } from '../../primitives/native/protocol.ts';
 import type { Shape } from '../../primitives/shape.ts';
@@ -35,9 +34,10 @@ import { hasCode, isTransient, mayBeApplied } from '../backends/calls/failures.t
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { Backlog } from './backlog.ts';
 import { BatchWork, ItemEstimates } from './batch-work.ts';
+import { CallEncoder } from './call-encoder.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
-import { type ClusterMode, levelRemedy } from './cluster-mode.ts';
+import { type ClusterMode, levelRemedy, recheckMs } from './cluster-mode.ts';
 
 export interface BatcherInit {
   readonly client: RetryingClient;
@@ -57,6 +57,7 @@ interface Batch {
   readonly isPipelined: boolean;
   /** Whether it ended early because of its work, so that the next batch continues it. */
   readonly isPart: boolean;
+  readonly hasPacked: boolean;
   readonly hasClaims: boolean;
   readonly hasEstimates: boolean;
   /** Whether a failed attempt may have been applied, or may still be. */
@@ -109,6 +110,7 @@ export class Batcher {
    * it are transferred in vain. So the first part is sent alone, and a cut ends the splitting.
    */
   #readParts: 'untried' | 'fit' | 'cut' = 'untried';
+  #plainUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
@@ -248,10 +250,21 @@ export class Batcher {
     const isRetryable = isTransient(error);
     if (!isUnsure) this.#takeBack(0);
     if (!isUnsure && isTooLarge(error) && calls.length > 1) this.#callsMax = calls.length >> 1;
+    else if (batch.hasPacked && hasCode(error, 'malformed-message'))
+      this.#stopPacking(batch, error);
     else if (isRetryable) this.#init.pending.lastFailure = error;
     // A pipelined batch may have been rejected for its predecessor, so it is sent again alone.
     else if (isUnsure || !isPipelined) this.#reject(batch, error);
     return isRetryable;
+  }
+
+  /** A recovery or restore has set the cluster back below the level. That is not the fault of the calls. */
+  #stopPacking(batch: Batch, err: unknown): void {
+    const { client, cluster } = this.#init;
+    client.backend.logger.warn({ err }, 'the cluster rejected packed jobs; sending them singly');
+    this.#plainUntilMs = client.clock.monotonicMs() + recheckMs;
+    cluster.refreshFeatures();
+    if (batch.isUnsure) this.#reject(batch, outcomeUnknown());
   }
 
   #reject(batch: Batch, error: unknown): void {
@@ -321,24 +334,22 @@ export class Batcher {
 
   /** Moves the next calls from the queue into a new batch of the window. */
   #take(): Batch | undefined {
-    const { cluster } = this.#init;
+    const { client, cluster } = this.#init;
     // Use a quarter of the limit: JSON is measured in characters, which take up to three bytes.
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     const work = new BatchWork(this.#items);
     const drops = this.#backlog.dropper(this.#queue.waitingBytes);
-    let json = '';
-    for (let size = 0; calls.length < this.#callsMax && !work.isFull;) {
+    const mayPack = client.clock.monotonicMs() >= this.#plainUntilMs;
+    const encoder = new CallEncoder(sizeMax, () => mayPack && cluster.has('packed-jobs'));
+    while (calls.length < this.#callsMax && !work.isFull) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
       if (drops(call)) continue;
-      const part = encodeCall(call, calls.at(-1));
-      if (part === undefined) continue;
-      size += part.length;
-      for (const blob of call.blobs) size += blob.length + 4;
-      if (size > sizeMax && calls.length > 0) break;
-      json = calls.push(call) === 1 ? part : `${json},${part}`;
+      if (!tryAdding(encoder, call)) break;
+      if (call.settled) continue;
+      calls.push(call);
       for (const blob of call.blobs) blobs.push(blob);
       if (this.#writes) work.addWrite(call);
       else if (this.#readParts !== 'cut') work.addRead(call);
@@ -346,6 +357,7 @@ export class Batcher {
     }
     if (this.#queue.first === undefined) this.#backlog.emptied();
     if (calls.length === 0) return undefined;
+    const json = encoder.finish();
     const request = this.#writes
       ? this.#encodeCommands(json, blobs)
       : encodeMessage(messageKinds.queries, `{"calls":[${json}]}`);
@@ -356,6 +368,7 @@ export class Batcher {
         request,
         isPipelined,
         isPart: work.isFull,
+        hasPacked: encoder.hasPacked,
         hasClaims: work.hasClaims,
         hasEstimates: work.hasEstimates,
         isUnsure: false,
@@ -377,11 +390,7 @@ export class Batcher {
     const { client, pending } = this.#init;
     const { calls } = batch;
     const { nowMs, results = [] } = header;
-    if (results.length === 0 && batch.isUnsure) {
-      const text =
-        'the cluster no longer knows whether this write was applied: read the state before you retry';
-      return this.#reject(batch, new QuorateError('outcome-unknown', text));
-    }
+    if (results.length === 0 && batch.isUnsure) return this.#reject(batch, outcomeUnknown());
     pending.lastFailure = undefined;
     pending.answeredMs[this.#writes ? 'commands' : 'queries'] = client.clock.monotonicMs();
     this.#backlog.answered(calls, batch.sentMs);
@@ -423,18 +432,20 @@ function responseTo({ calls }: Batch): Shape<Response> {
   };
 }
 
-/** Returns undefined, and rejects the call, if it is too long for a string. */
-function encodeCall(call: StoreCall, previous: StoreCall | undefined): string | undefined {
-  if (isRepeated(call, previous)) return `${sameCall}`;
+/** Returns false if the batch is full. A call that cannot be encoded is rejected. */
+function tryAdding(encoder: CallEncoder, call: StoreCall): boolean {
   try {
-    return `["${call.rule.name}",${stringifyJson(call.args)},${call.blobs.length}]`;
-  } catch (cause) {
-    const text = 'the request is too large to encode: split it, or store large data elsewhere';
-    call.reject(
-      cause instanceof RangeError ? new QuorateError('request-too-large', text, { cause }) : cause,
-    );
-    return undefined;
+    return encoder.add(call);
+  } catch (error) {
+    call.reject(error);
+    return true;
   }
+}
+
+function outcomeUnknown(): QuorateError {
+  const text =
+    'the cluster no longer knows whether this write was applied: read the state before you retry';
+  return new QuorateError('outcome-unknown', text);
 }
 
 function isTooLarge(error: unknown): boolean {
@@ -445,11 +456,4 @@ function upgradeRequired(behaviour: Behaviour): QuorateError {
   const release = releaseOf(behaviour);
   const text = `this call needs the cluster feature "${release}", which is not active: ${levelRemedy}`;
   return new QuorateError('native-store-required', text, { details: { feature: release } });
-}
-
-function isRepeated({ rule, args, blobs }: StoreCall, previous: StoreCall | undefined): boolean {
-  if (rule !== previous?.rule || blobs.length !== previous.blobs.length) return false;
-  const before = previous.args;
-  if (!Array.isArray(args) || !Array.isArray(before)) return args === before;
-  return args.length === before.length && args.every((value, at) => value === before[at]);
 }

@@ -7,10 +7,12 @@ import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import {
   decodeMessage,
   isForChannels,
+  messageKinds,
   type WireCall,
 } from '../../../src/primitives/native/protocol.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import type { Backend, BackendCall, CallHandlers } from '../../../src/store/backends/backend.ts';
+import { callsOf } from '../../../src/store/backends/memory/instance-backend.ts';
 import type { StoreOptions } from '../../../src/store/backends/store-options.ts';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { type modes, VirtualCluster } from './virtual-cluster.ts';
@@ -99,6 +101,8 @@ export function rig(
 function rulesIn(request: Uint8Array): string[] {
   if (isForChannels(request)) return ['channels'];
   type Header = { calls?: WireCall[]; added?: [number, WireCall][] };
+  if (request[0] === messageKinds.commands)
+    return callsOf(request).flatMap((call, at, all) => (call === all[at - 1] ? [] : call[0]));
   const { calls, added } = decodeMessage<Header>(request).header;
   if (added !== undefined) return ['waits', ...added.map(([, [name]]) => name)];
   return calls?.filter(Array.isArray).map(([name]) => name) ?? ['status'];
