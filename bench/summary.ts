@@ -1,9 +1,9 @@
 /**
  * The README's table, which has the same columns for every system: the store against Redis and BullMQ,
- * on Redis and on Postgres, and `openMember()` against hashicorp/raft. Every row keeps 96 operations in flight.
+ * on Redis and on Postgres, and `openMember()` against hashicorp/raft. Every row keeps 96 operations in flight, and that of batches 1,500.
  *
  * `npm run bench -- summary [--only REGEX] [--ms N] [--rounds N]`. Needs `redis-server` and Go, and Postgres for its row.
- * `--only` matches the workloads `Write`, `Read`, `Job` and `Raft command`.
+ * `--only` matches the workloads `Write`, `Read`, `Job`, `Job in a batch`, ``Job with `writes` `` and `Raft command`.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,6 +24,7 @@ import {
   withSystems,
 } from './store/rounds.ts';
 import { hasPostgres, postgresTool, printVersions } from './store/servers.ts';
+import { buildWithSpentBurst } from './summary/spent-burst.ts';
 import type { WorkerCommand } from './summary/worker.ts';
 
 const worker = new URL('./summary/worker.js', import.meta.url);
@@ -49,10 +50,11 @@ async function printStoreRow(
   row: WorkerCommand['row'],
   names: readonly string[],
   systems: readonly System<WorkerCommand>[],
+  measuredMs = roundMs,
 ): Promise<void> {
   // Warm up, and discard the result.
   for (const { run } of systems) await run(() => ({ row, durationMs }));
-  const command = { row, durationMs: roundMs };
+  const command = { row, durationMs: measuredMs };
   print(row, names, await inTurns(systems, (system) => measureRound(system, command)));
 }
 
@@ -61,10 +63,25 @@ async function printStores(systems: readonly System<WorkerCommand>[]): Promise<v
   for (const { run } of systems) await run(() => ({ row: 'fill', durationMs: 0 }));
   for (const row of ['Write', 'Read'] as const)
     if (only.test(row)) await printStoreRow(row, names, systems);
-  if (!only.test('Job')) return;
   const jobNames = names.map((name) => (name === 'Quorate' ? name : `BullMQ, ${name}`));
-  await withSystems<WorkerCommand, void>(worker, hasPostgres() ? [postgres] : [], (more) =>
-    printStoreRow('Job', [...jobNames, 'BullMQ, Postgres'], [...systems, ...more]),
+  if (only.test('Job'))
+    await withSystems<WorkerCommand, void>(worker, hasPostgres() ? [postgres] : [], (more) =>
+      printStoreRow('Job', [...jobNames, 'BullMQ, Postgres'], [...systems, ...more]),
+    );
+  if (only.test('Job in a batch')) await printStoreRow('Job in a batch', jobNames, systems);
+}
+
+/** Each of these jobs waits until its push is in the bucket. BullMQ has no equivalent. */
+function printChains(): Promise<void> {
+  const auto = { contender: 'quorate', recover: 'auto' } as const;
+  const names = ['within', 'after'].map(
+    (when) => `Quorate, \`recover: 'auto'\`, ${when} the burst`,
+  );
+  // After the burst, a round needs several uploads at two a second.
+  return withSystems<WorkerCommand, void>(
+    worker,
+    [auto, { ...auto, build: buildWithSpentBurst() }],
+    (systems) => printStoreRow('Job with `writes`', names, systems, 2 * durationMs),
   );
 }
 
@@ -93,7 +110,9 @@ printVersions(['redis-server', ...(hasPostgres() ? [postgresTool('postgres')] : 
 console.log(
   '| | System | Per second | p50, ms | p99, ms | CPU each, µs |\n|---|---|--:|--:|--:|--:|',
 );
-await withSystems(worker, contenders, printStores);
+if (['Write', 'Read', 'Job', 'Job in a batch'].some((row) => only.test(row)))
+  await withSystems(worker, contenders, printStores);
+if (only.test('Job with `writes`')) await printChains();
 if (hashicorp !== undefined) {
   const member = fileURLToPath(new URL('./member/worker.js', import.meta.url));
   await printRaftLibraries([

@@ -5,9 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type * as current from '../../src/store.ts';
 import type { Measured, Setup } from './protocol.ts';
 
-export const { contender, at, ports, remotePorts, directory, libraries, build } = JSON.parse(
-  process.argv[2]!,
-) as Setup;
+export const { contender, at, ports, remotePorts, directory, libraries, build, recover } =
+  JSON.parse(process.argv[2]!) as Setup;
 export const library = createRequire(join(libraries, 'index.js'));
 export const value = 'x'.repeat(256);
 export const secret = 'the benchmark on loopback';
@@ -39,7 +38,7 @@ export async function connectQuorate(
     advertise: peers[at]!.address,
   };
   if (contender === 'fixed') return quorate.openStore({ ...member, peers });
-  const cluster = { bucket: join(directory, 'bucket') };
+  const cluster = { bucket: join(directory, 'bucket'), recover };
   const store = await quorate.openStore({ ...member, cluster, secret });
   store.schedule('nightly', '0 3 * * *', () => {});
   // The first replica serves alone until the others have joined, which would flatter the results.

@@ -16,7 +16,9 @@ export type Run<WorkerCommand> = (
   commandOf: (at: number) => WorkerCommand,
   row?: string,
 ) => Promise<Reply[]>;
-export type Subject = Pick<Setup, 'contender' | 'build'> & { readonly hasZones?: boolean };
+export type Subject = Pick<Setup, 'contender' | 'build' | 'recover'> & {
+  readonly hasZones?: boolean;
+};
 
 export interface Processes {
   /** The CPU time that the measured system's servers have used so far. */
@@ -44,7 +46,7 @@ export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'co
 
 export async function withProcesses<WorkerCommand, Result>(
   worker: URL,
-  { contender, build, hasZones = false }: Subject,
+  { contender, build, recover, hasZones = false }: Subject,
   use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
   // The kernel would write a preceding build or installation back during the first measurement.
@@ -55,7 +57,7 @@ export async function withProcesses<WorkerCommand, Result>(
   const relays = await Promise.all(
     free.slice(3).map((from, at) => startRelay({ from, to: ports[at]! })),
   );
-  const setup = { contender, build, directory, libraries, ports, remotePorts };
+  const setup = { contender, build, recover, directory, libraries, ports, remotePorts };
   const isOurs =
     (contender === 'quorate' || contender === 'etcd' || (contender === 'fixed' && flags.fixed)) &&
     build === undefined;

@@ -15,6 +15,7 @@ export interface Setup {
   readonly libraries: string;
   /** The URL of the `quorate/store` module of another build, to measure instead of this one. */
   readonly build?: string | undefined;
+  readonly recover?: 'auto' | undefined;
 }
 
 export interface Measured {

@@ -9,13 +9,14 @@ import {
   connectRedis,
   contender,
   library,
+  loadQuorate,
   repeat,
   value,
 } from '../store/application.ts';
 import { type Measured, serve } from '../store/protocol.ts';
 
 export interface WorkerCommand {
-  readonly row: 'fill' | 'Write' | 'Read' | 'Job';
+  readonly row: 'fill' | 'Write' | 'Read' | 'Job' | 'Job in a batch' | 'Job with `writes`';
   readonly durationMs: number;
 }
 
@@ -30,29 +31,66 @@ interface Client {
   put(key: string): Promise<unknown>;
   get(key: string): Promise<unknown>;
   push(job: Job): Promise<unknown>;
+  /** These two start their workers on first use. */
+  pushMany?(jobs: readonly Job[]): Promise<unknown>;
+  pushLink?(job: Job): Promise<unknown>;
 }
 
 const ttlMs = 600_000;
+/** Each process works on two batches. */
+const batch = { size: 250, concurrency: 2 };
+const batchedJobs = batch.size * batch.concurrency;
 /** This clock is the same in all processes. */
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 let latenciesMs: number[] = [];
 
 /** Each job pushes a successor, so that as many jobs are under way as calls in the other rows. */
-async function handle({ pushedMs, untilMs }: Job): Promise<void> {
-  if (nowMs() >= untilMs) return;
+function successorsOf({ pushedMs, untilMs }: Job): Job[] {
+  if (nowMs() >= untilMs) return [];
   latenciesMs.push(nowMs() - pushedMs);
-  void client.push({ value, pushedMs: nowMs(), untilMs });
+  return [{ value, pushedMs: nowMs(), untilMs }];
+}
+
+async function handle(job: Job): Promise<void> {
+  for (const next of successorsOf(job)) void client.push(next);
+}
+
+function handleBatch(jobs: readonly Job[]): void {
+  const next = jobs.flatMap(successorsOf);
+  if (next.length > 0) void client.pushMany!(next);
+}
+
+function lazily<Value>(create: () => Value): () => Value {
+  let created: Value | undefined;
+  return () => (created ??= create());
 }
 
 async function onQuorate(): Promise<Client> {
   const store = await connectQuorate();
-  const { json } = await import('../../src/store.ts');
+  const { json } = await loadQuorate();
   const queue = store.queue('q', json<Job>());
   void queue.work(handle, { concurrency });
+  const batches = lazily(() => {
+    const queue = store.queue('batches', json<Job>());
+    void queue.workBatch((items) => handleBatch(items.map(({ value }) => value)), batch);
+    return queue;
+  });
+  const chain = lazily(() => {
+    const queue = store.queue('chain', json<Job>());
+    void queue.work(
+      (job, { writes }) => {
+        for (const next of successorsOf(job)) writes.push(queue, next);
+      },
+      { concurrency },
+    );
+    return queue;
+  });
   return {
     put: (key) => store.put(key, value, { ttlMs }),
     get: (key) => store.get(key),
     push: (job) => queue.push(job),
+    pushMany: (jobs) => batches().pushMany(jobs.map((value) => ({ value }))),
+    pushLink: (job) => chain().push(job),
   };
 }
 
@@ -61,7 +99,18 @@ async function onRedis(): Promise<Client> {
   const redis = await connectRedis();
   const queue = new Queue('q', { connection });
   new Worker('q', ({ data }: { data: Job }) => handle(data), { connection, concurrency });
+  // BullMQ has no handler for batches, so the jobs that start in one turn push their successors together.
+  const batches = lazily(() => {
+    const started: Job[] = [];
+    const collect = async ({ data }: { data: Job }): Promise<void> => {
+      if (started.push(data) === 1) setImmediate(() => handleBatch(started.splice(0)));
+    };
+    new Worker('batches', collect, { connection, concurrency: batchedJobs });
+    return new Queue('batches', { connection });
+  });
+  const bulkOf = (data: Job) => ({ name: 'job', data, opts: { removeOnComplete: true } });
   return {
+    pushMany: (jobs) => batches().addBulk(jobs.map(bulkOf)),
     put: (key) => redis.set(key, value, 'PX', ttlMs),
     get: (key) => redis.get(key),
     push: (job) => queue.add('job', job, { removeOnComplete: true }),
@@ -97,10 +146,12 @@ async function fill(): Promise<Measured> {
   return { count: keys.length, elapsedMs: 0 };
 }
 
-async function runJobs(durationMs: number): Promise<Measured> {
+async function runJobs(
+  durationMs: number,
+  start: (job: Job) => Promise<unknown>[],
+): Promise<Measured> {
   const job = { value, pushedMs: nowMs(), untilMs: nowMs() + durationMs };
-  const pushes = Array.from({ length: concurrency }, () => client.push(job));
-  await Promise.all([...pushes, sleep(durationMs)]);
+  await Promise.all([...start(job), sleep(durationMs)]);
   const measured = { count: latenciesMs.length, elapsedMs: nowMs() - job.pushedMs, latenciesMs };
   latenciesMs = [];
   return measured;
@@ -108,6 +159,11 @@ async function runJobs(durationMs: number): Promise<Measured> {
 
 serve<WorkerCommand>(({ row, durationMs }) => {
   if (row === 'fill') return fill();
-  if (row === 'Job') return runJobs(durationMs);
+  const copies = (job: Job, length = concurrency): Job[] => Array(length).fill(job);
+  if (row === 'Job') return runJobs(durationMs, (job) => copies(job).map(client.push));
+  if (row === 'Job with `writes`')
+    return runJobs(durationMs, (job) => copies(job).map(client.pushLink!));
+  if (row === 'Job in a batch')
+    return runJobs(durationMs, (job) => [client.pushMany!(copies(job, batchedJobs))]);
   return repeat(() => client[row === 'Write' ? 'put' : 'get'](`s${any()}`), durationMs);
 });
