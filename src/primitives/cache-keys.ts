@@ -1,5 +1,5 @@
 /**
- * A shared cache's counters for single keys, up to a limit. A counter holds a stamp, and a missing one
+ * A shared cache's counters for single keys, up to a limit. A counter holds a write id, and a missing one
  * counts as 0, so freeing it only causes a miss.
  *
  * Release 0.8 gives a key only a slot, whose counter it shares with other keys. The counters here are
@@ -14,7 +14,7 @@ import * as is from './shape.ts';
 import { type NativeView, native, rule } from './view.ts';
 
 /** `order` rises with each write of the cache. `expiresMs` is 0 without a TTL. */
-type Counter = readonly [id: string, stamp: number, order: number, expiresMs: number];
+type Counter = readonly [id: string, writeId: number, order: number, expiresMs: number];
 
 export const cacheKeysPrefix = '#cache/';
 export const droppedPerCall = 500;
@@ -44,16 +44,16 @@ export const getCacheKey = rule({
   since: 'cache-keys',
   query: true,
   args: keyShape,
-  run(view, [slot, id]): readonly [stamp: number, leftMs?: number] {
+  run(view, [slot, id]): readonly [writeId: number, leftMs?: number] {
     view.authorize('read', slot);
-    const [, stamp, , expiresMs] = counterOf(native(view, 'a shared cache').records, slot, id);
-    return expiresMs === 0 ? [stamp] : [stamp, expiresMs - view.nowMs];
+    const [, writeId, , expiresMs] = counterOf(native(view, 'a shared cache').records, slot, id);
+    return expiresMs === 0 ? [writeId] : [writeId, expiresMs - view.nowMs];
   },
 });
 
 /**
- * Sets a key's stamp, or frees its counter for 0, and frees those of its aliases. It changes nothing unless the
- * key has the `expected` stamp. A full store frees the counter instead.
+ * Sets a key's write id, or frees its counter for 0, and frees those of its aliases. It changes nothing unless the
+ * key has the `expected` write id. A full store frees the counter instead.
  */
 export const setCacheKey = rule({
   name: 'cache-set',
@@ -69,7 +69,7 @@ export const setCacheKey = rule({
   ),
   run(
     anyView,
-    [slot, id, stamp, ttlMs, countersMax, expected, aliases],
+    [slot, id, writeId, ttlMs, countersMax, expected, aliases],
   ): 'done' | 'changed' | 'full' {
     const view = native(anyView, 'a shared cache');
     view.authorize('read', slot);
@@ -79,9 +79,9 @@ export const setCacheKey = rule({
     if (expected !== null && expected !== counterOf(records, slot, id)[1]) return 'changed';
     free(records, slot, id);
     for (const alias of aliases) free(records, alias[0], alias[1]);
-    if (stamp === 0) return 'done';
+    if (writeId === 0) return 'done';
     const table = new Table(records, cacheOf(slot));
-    if (!view.isFull) table.add(nameOf(slot), id, stamp, ttlMs && nowMs + ttlMs);
+    if (!view.isFull) table.add(nameOf(slot), id, writeId, ttlMs && nowMs + ttlMs);
     // A full store gets its space back at the rate of the writes.
     for (let left = freedPerWrite; left > 0; left--) {
       if (view.isFull || table.size > countersMax) {
@@ -106,9 +106,9 @@ export const dropCacheKeys = rule({
 });
 
 /** A write of the slot's shared counter. Its client would not notice the other kind in a full store, so it never fails. */
-export function setSlot(view: NativeView, slot: ByteString, stamp: number): void {
+export function setSlot(view: NativeView, slot: ByteString, writeId: number): void {
   new Table(view.records, cacheOf(slot)).remove(nameOf(slot), () => true);
-  view.setRecord(slot, stamp === 0 || view.isFull ? undefined : stamp);
+  view.setRecord(slot, writeId === 0 || view.isFull ? undefined : writeId);
 }
 
 function free(records: Records, slot: ByteString, id: string): void {
@@ -146,14 +146,14 @@ class Table {
     return this.#records.get(this.#root) ?? [0, 0];
   }
 
-  add(slot: string, id: string, stamp: number, expiresMs: number): void {
+  add(slot: string, id: string, writeId: number, expiresMs: number): void {
     const record = this.#root + slot;
     const first = this.#countersIn(record).at(-slotCountersMax);
     if (first !== undefined) this.remove(slot, (counter) => counter === first);
     const [size, lastOrder] = this.#totals;
     const order = lastOrder + 1;
     this.#records.set(this.#root, [size + 1, order]);
-    this.#records.set(record, [...this.#countersIn(record), [id, stamp, order, expiresMs]]);
+    this.#records.set(record, [...this.#countersIn(record), [id, writeId, order, expiresMs]]);
     this.#byAge.add(sortable(order) + slot);
     if (expiresMs > 0) this.#byExpiry.add(sortable(expiresMs) + sortable(order) + slot);
   }

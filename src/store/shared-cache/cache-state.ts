@@ -28,7 +28,7 @@ export interface CacheSettings {
 type Described = Pick<Entry, 'key' | 'tags' | 'expiresAtMs'>;
 
 /** A value to set. One that has expired deletes its key. */
-export interface Item extends Omit<Change, 'stamp'> {
+export interface Item extends Omit<Change, 'writeId'> {
   readonly value: Uint8Array | Promise<Uint8Array>;
 }
 
@@ -77,7 +77,7 @@ export class CacheState {
     this.peers = new Peers(core, layout.channel, this.entries, settings.waitMs);
     this.loads = new Loads({
       ...{ core, counters, windows, entries: this.entries, waitMs: settings.waitMs },
-      newStamp: () => this.peers.newStamp(),
+      newWriteId: () => this.peers.newWriteId(),
       keep: (...args) => this.#keep(...args),
       report: (error) => this.#report(error),
     });
@@ -106,7 +106,7 @@ export class CacheState {
     const entry = this.entries.latest(key);
     if (entry?.witness === undefined || wallMs >= entry.expiresAtMs) return undefined;
     return this.#lease.isUnchanged(entry.witness)
-      ? this.entries.use(entry.stamp)!.value
+      ? this.entries.use(entry.writeId)!.value
       : undefined;
   }
 
@@ -114,20 +114,20 @@ export class CacheState {
    * The values in the order of the keys. It stops waiting once the store and the writers have been silent for
    * `waitMs`, or twice that in a batch of several parts.
    *
-   * @param onStamp gets what each key's counter holds
+   * @param onWriteId gets what each key's counter holds
    * @throws QuorateError `native-store-required`
    */
   async read<Value>(
     keys: readonly string[],
     decode: (value: Uint8Array) => Value | undefined | Promise<Value | undefined>,
-    onStamp?: (stamp: number) => void,
+    onWriteId?: (writeId: number) => void,
   ): Promise<(Value | undefined)[]> {
     const { clock } = this.#core;
     const values: (Value | undefined)[] = keys.map(() => undefined);
     let answers = 0;
-    const answered = (stamp: number): void => {
+    const answered = (writeId: number): void => {
       answers++;
-      onStamp?.(stamp);
+      onWriteId?.(writeId);
     };
     const readOne = async (key: string, at: number): Promise<void> => {
       try {
@@ -189,7 +189,7 @@ export class CacheState {
     const deletions = keys.map((key) => deletion(key));
     await Promise.all([
       keys.length > 0 && this.write(deletions, limits),
-      tags.length > 0 && this.#writes.invalidate(tags, this.peers.newStamp(), limits),
+      tags.length > 0 && this.#writes.invalidate(tags, this.peers.newWriteId(), limits),
     ]);
   }
 
@@ -208,17 +208,17 @@ export class CacheState {
     const each = items.map((item): Change | Promise<Change> => {
       const { key, aliases, tags, expiresAtMs, earlier, value } = item;
       const latest = entries.latest(key);
-      const old = isLate && typeof latest?.proof !== 'string' ? undefined : latest?.stamp;
+      const old = isLate && typeof latest?.proof !== 'string' ? undefined : latest?.writeId;
       replaced.push(old);
       if (old !== undefined) entries.retire(old);
       const keep = (bytes: Uint8Array): number => this.#keep(item, bytes, outcome.promise);
-      const change = (stamp?: number): Change => ({
+      const change = (writeId?: number): Change => ({
         key,
         aliases,
         tags,
         expiresAtMs,
         earlier,
-        stamp,
+        writeId,
       });
       if (ArrayBuffer.isView(value)) return change(keep(value));
       encodings.push(value.then(keep));
@@ -227,17 +227,17 @@ export class CacheState {
     const changes = encodings.length === encodedBefore ? (each as Change[]) : Promise.all(each);
     const end = async (proofs: Proofs): Promise<void> => {
       if (proofs.length === 0) outcome.resolve();
-      for (const [at, { stamp }] of (await changes).entries()) {
-        const [entry, proof] = [entries.peek(stamp ?? 0), proofs[at]];
+      for (const [at, { writeId }] of (await changes).entries()) {
+        const [entry, proof] = [entries.peek(writeId ?? 0), proofs[at]];
         if (entry !== undefined && proof !== undefined) entry.proof = proof;
-        entries.drop(proof === undefined ? stamp : replaced[at]);
+        entries.drop(proof === undefined ? writeId : replaced[at]);
       }
       outcome.resolve();
     };
     return { changes, end };
   }
 
-  async #lookUp(key: string, onStamp: (stamp: number) => void): Promise<Entry | undefined> {
+  async #lookUp(key: string, onWriteId: (writeId: number) => void): Promise<Entry | undefined> {
     if (!this.#isOpen) await this.#open();
     const counters = this.#counters;
     const layout = this.#layout;
@@ -256,16 +256,16 @@ export class CacheState {
       return counters.versionsOf(of, count);
     };
     const reads = [counters.readKey(key, count), readVersions(tags)] as const;
-    let [[stamp, leftMs = Number.POSITIVE_INFINITY], versions] = await Promise.all(reads);
+    let [[writeId, leftMs = Number.POSITIVE_INFINITY], versions] = await Promise.all(reads);
     const latestMs = this.#core.clock.wallMs() + leftMs;
-    onStamp(stamp);
-    if (wasStored && stamp !== known!.stamp) this.entries.drop(known!.stamp);
-    // A negative stamp is that of a load.
+    onWriteId(writeId);
+    if (wasStored && writeId !== known!.writeId) this.entries.drop(known!.writeId);
+    // A negative write id is that of a load.
     const entry =
-      this.entries.use(stamp) ?? (stamp > 0 ? await this.peers.fetch(stamp) : undefined);
+      this.entries.use(writeId) ?? (writeId > 0 ? await this.peers.fetch(writeId) : undefined);
     if (entry === undefined || (entry.key !== key && entry.key !== plainKey(key))) return undefined;
-    // The writer's clock may be ahead. A load's stamp has a lifetime of its own.
-    if (stamp > 0 && latestMs < entry.expiresAtMs) entry.expiresAtMs = latestMs;
+    // The writer's clock may be ahead. A load's write id has a lifetime of its own.
+    if (writeId > 0 && latestMs < entry.expiresAtMs) entry.expiresAtMs = latestMs;
     if (this.#core.clock.wallMs() >= entry.expiresAtMs) return undefined;
     if (!isSame(entry.tags, tags)) versions = await readVersions(entry.tags);
     const proof = typeof entry.proof === 'string' ? entry.proof : await proofOf(entry);
@@ -274,7 +274,7 @@ export class CacheState {
     return entry;
   }
 
-  /** @returns the value's stamp, or 0 if it cannot be cached */
+  /** @returns the value's write id, or 0 if it cannot be cached */
   #keep(about: Described, value: Uint8Array, proof: Entry['proof'], given?: number): number {
     const { tags, expiresAtMs } = about;
     if (expiresAtMs <= this.#core.clock.wallMs()) return 0;
@@ -291,9 +291,9 @@ export class CacheState {
       warnOnce(text, this.#core.logger);
       return 0;
     }
-    const stamp = given ?? this.peers.newStamp();
+    const writeId = given ?? this.peers.newWriteId();
     this.entries.add({
-      stamp,
+      writeId,
       key: ownText(key),
       tags: tags.map(ownText),
       expiresAtMs,
@@ -301,7 +301,7 @@ export class CacheState {
       proof,
       witness: undefined,
     });
-    return stamp;
+    return writeId;
   }
 
   #open(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * A shared cache's replicated state, which alone decides what is current. A key's counter holds the stamp
- * of its value, or 0. A tag's counter holds the stamp of its last invalidation. A value is valid while its
+ * A shared cache's replicated state, which alone decides what is current. A key's counter holds the write id
+ * of its value, or 0. A tag's counter holds the write id of its last invalidation. A value is valid while its
  * proof is: the era, the head's revision and the counters of its tags.
  *
  * Only freeing lets a tag's counter repeat a value, and it rewrites the head in the same command. So the
@@ -36,12 +36,12 @@ interface Head {
 
 export interface KeyWrite {
   readonly key: string;
-  readonly stamp: number;
+  readonly writeId: number;
   /** When its counter may be freed. Default: never. */
   readonly ttlMs?: number | undefined;
   /** Keys to delete with it. Ignored, like `expected`, while keys share counters. */
   readonly aliases?: readonly string[] | undefined;
-  /** The stamp that the key must have. */
+  /** The write id that the key must have. */
   readonly expected?: number;
 }
 
@@ -99,7 +99,7 @@ export class Counters {
     return (await this.#windows.reads.run(getCounter, counter)).value;
   }
 
-  async readKey(key: string, count: number): Promise<readonly [stamp: number, leftMs?: number]> {
+  async readKey(key: string, count: number): Promise<readonly [writeId: number, leftMs?: number]> {
     if (!this.arePerKey) return [await this.read(this.#layout.ofKey(key, count))];
     return (await this.#windows.reads.run(getCacheKey, this.#layout.addressOf(key, count))).value;
   }
@@ -109,14 +109,14 @@ export class Counters {
     const ofTags = tags.map((tag) =>
       this.#unsentTags.getOrInsertComputed(this.#layout.ofTag(tag, count), (at) => this.read(at)),
     );
-    const [head, ...stamps] = await Promise.all([this.#readHead(), ...ofTags]);
-    return head.count === count ? `${head.revision} ${stamps.join()}` : undefined;
+    const [head, ...writeIds] = await Promise.all([this.#readHead(), ...ofTags]);
+    return head.count === count ? `${head.revision} ${writeIds.join()}` : undefined;
   }
 
   /** @returns false if the store is full */
-  async write(counter: ByteString, stamp: number): Promise<boolean> {
+  async write(counter: ByteString, writeId: number): Promise<boolean> {
     try {
-      await this.#windows.writes.run(setCounter, [counter, stamp]);
+      await this.#windows.writes.run(setCounter, [counter, writeId]);
       return true;
     } catch (error) {
       if (hasCode(error, 'no-space')) return false;
@@ -124,20 +124,20 @@ export class Counters {
     }
   }
 
-  /** @returns `stale` if the store is full, and has kept the old stamp */
+  /** @returns `stale` if the store is full, and has kept the old write id */
   async writeKey(change: KeyWrite, count: number): Promise<'done' | 'changed' | 'full' | 'stale'> {
-    const { key, stamp, ttlMs, aliases = [], expected = null } = change;
+    const { key, writeId, ttlMs, aliases = [], expected = null } = change;
     const layout = this.#layout;
     if (!this.arePerKey) {
       const slot = layout.ofKey(key, count);
-      if (await this.write(slot, stamp)) return 'done';
+      if (await this.write(slot, writeId)) return 'done';
       return (await this.read(slot)) === 0 ? 'full' : 'stale';
     }
     this.#sweepOnce();
     const [slot, id] = layout.addressOf(key, count);
     const others = aliases.map((alias) => layout.addressOf(alias, count));
     const keptMs = ttlMs === undefined ? 0 : wireDuration(Math.max(1, ttlMs));
-    const args = [slot, id, stamp, keptMs, count, expected, others] as const;
+    const args = [slot, id, writeId, keptMs, count, expected, others] as const;
     return (await this.#windows.writes.run(setCacheKey, args)).value;
   }
 

@@ -4,7 +4,7 @@ import { type Expiring, ExpiryHeap } from './expiry-heap.ts';
 import type { Witness } from './read-lease.ts';
 
 export interface Entry {
-  readonly stamp: number;
+  readonly writeId: number;
   readonly key: string;
   readonly tags: readonly string[];
   /** By the writer's wall clock, or earlier if the cluster's time says so. */
@@ -41,7 +41,7 @@ export class Entries {
   readonly #bytesMax: number;
   readonly #clock: Clock;
   #byExpiry = new ExpiryHeap<Node>();
-  readonly #byStamp = new Map<number, Node>();
+  readonly #byWriteId = new Map<number, Node>();
   readonly #byKey = new Map<string, Entry>();
   #oldest: Node | undefined;
   #newest: Node | undefined;
@@ -56,13 +56,13 @@ export class Entries {
     return this.#byKey.get(key);
   }
 
-  peek(stamp: number): Entry | undefined {
-    return this.#byStamp.get(stamp)?.entry;
+  peek(writeId: number): Entry | undefined {
+    return this.#byWriteId.get(writeId)?.entry;
   }
 
   /** Like `peek()`, and makes the entry the last to be evicted. */
-  use(stamp: number): Entry | undefined {
-    const node = this.#byStamp.get(stamp);
+  use(writeId: number): Entry | undefined {
+    const node = this.#byWriteId.get(writeId);
     if (node === undefined) return undefined;
     this.#unlink(node);
     this.#append(node);
@@ -72,12 +72,12 @@ export class Entries {
   /** Notes that a read has found the entry current. */
   confirm(entry: Entry, witness: Witness): void {
     entry.witness = witness;
-    if (this.peek(entry.stamp) === entry) this.#byKey.set(entry.key, entry);
+    if (this.peek(entry.writeId) === entry) this.#byKey.set(entry.key, entry);
   }
 
   /** Makes an entry that is being replaced the least recently used. */
-  retire(stamp: number): void {
-    const node = this.#byStamp.get(stamp)!;
+  retire(writeId: number): void {
+    const node = this.#byWriteId.get(writeId)!;
     this.#unlink(node);
     node.older = undefined;
     node.newer = this.#oldest;
@@ -88,30 +88,30 @@ export class Entries {
 
   add(entry: Entry): void {
     const size = sizeOf(entry);
-    if (size > this.#bytesMax || this.#byStamp.has(entry.stamp)) return;
-    while (this.bytes + size > this.#bytesMax) this.drop(this.#nextToEvict().entry.stamp);
+    if (size > this.#bytesMax || this.#byWriteId.has(entry.writeId)) return;
+    while (this.bytes + size > this.#bytesMax) this.drop(this.#nextToEvict().entry.writeId);
     const { expiresAtMs } = entry;
     const node = { entry, expiresAtMs, position: 0, older: undefined, newer: undefined };
     this.#byExpiry.add(node);
-    this.#byStamp.set(entry.stamp, node);
+    this.#byWriteId.set(entry.writeId, node);
     this.#byKey.set(entry.key, entry);
     this.#append(node);
     this.bytes += size;
   }
 
-  drop(stamp: number | undefined): void {
-    const node = stamp === undefined ? undefined : this.#byStamp.get(stamp);
+  drop(writeId: number | undefined): void {
+    const node = writeId === undefined ? undefined : this.#byWriteId.get(writeId);
     if (node === undefined) return;
     const { entry } = node;
     this.#unlink(node);
     this.#byExpiry.delete(node);
-    this.#byStamp.delete(entry.stamp);
+    this.#byWriteId.delete(entry.writeId);
     if (this.#byKey.get(entry.key) === entry) this.#byKey.delete(entry.key);
     this.bytes -= sizeOf(entry);
   }
 
   clear(): void {
-    this.#byStamp.clear();
+    this.#byWriteId.clear();
     this.#byKey.clear();
     this.#byExpiry = new ExpiryHeap();
     this.#oldest = undefined;
@@ -120,10 +120,10 @@ export class Entries {
   }
 
   /** The most recently used first. */
-  stamps(): number[] {
-    const stamps: number[] = [];
-    for (let node = this.#newest; node; node = node.older) stamps.push(node.entry.stamp);
-    return stamps;
+  writeIds(): number[] {
+    const writeIds: number[] = [];
+    for (let node = this.#newest; node; node = node.older) writeIds.push(node.entry.writeId);
+    return writeIds;
   }
 
   #nextToEvict(): Node {

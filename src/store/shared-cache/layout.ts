@@ -9,9 +9,9 @@ export const countersRange = { min: 8, default: 2 ** 18, max: 2 ** 24 } as const
 /** Leaves space for suffixes within the limit of a channel's name. */
 const nameLengthMax = 256;
 
-/** A stamp names one `set()` for ever: it is a writer's number, followed by a serial number. */
+/** A write id names one `set()` for ever: it is a writer's number, followed by a serial number. */
 export const serialsPerWriter = 2 ** 22;
-export const writerOf = (stamp: number): number => Math.floor(stamp / serialsPerWriter);
+export const writerOf = (writeId: number): number => Math.floor(writeId / serialsPerWriter);
 
 /** Ends a key that has its own counter, but the slot of the key without it, so that 0.8's writes of that key remove it. */
 export const twinMark = '\0\udc00';

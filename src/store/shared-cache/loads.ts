@@ -1,12 +1,12 @@
 /**
  * The loads of `getOrSet()`. Each begins with a **ticket**: what its key's counter holds, and the proof for its tags.
  * Any write changes one of them for good. So a caller joins a load that has the ticket that it has just
- * read, and the value replaces only the ticket's stamp.
+ * read, and the value replaces only the ticket's write id.
  *
- * A counter can return to 0, so an absent key first gets a negative stamp. Loads in all processes share it:
+ * A counter can return to 0, so an absent key first gets a negative write id. Loads in all processes share it:
  * with one each, they could cancel each other for ever.
  *
- * A full store refuses that stamp, so a delete leaves no trace, and no running load is known to be current.
+ * A full store refuses that write id, so a delete leaves no trace, and no running load is known to be current.
  * Callers then share a **queued** load, which begins after their calls.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
@@ -25,13 +25,13 @@ export interface LoadsInit {
   readonly windows: Windows;
   readonly entries: Entries;
   readonly waitMs: number;
-  newStamp(): number;
-  /** @returns the stamp, or 0 if the value cannot be cached */
+  newWriteId(): number;
+  /** @returns the write id, or 0 if the value cannot be cached */
   keep(
     about: Pick<Entry, 'key' | 'tags' | 'expiresAtMs'>,
     value: Uint8Array,
     proof: Entry['proof'],
-    stamp?: number,
+    writeId?: number,
   ): number;
   report(error: unknown): void;
 }
@@ -45,7 +45,7 @@ export interface Call<Value> {
   readonly signal: AbortSignal | undefined;
   read(
     decode: Call<Value>['decode'],
-    onStamp?: (stamp: number) => void,
+    onWriteId?: (writeId: number) => void,
   ): Promise<Value | undefined>;
   /** Never fails. Undefined if the bytes don't match the caller's format. */
   decode(bytes: Uint8Array): Value | undefined | Promise<Value | undefined>;
@@ -58,7 +58,7 @@ interface Found<Value> {
 }
 
 interface Ticket {
-  readonly stamp: number;
+  readonly writeId: number;
   readonly proof: string;
 }
 
@@ -119,7 +119,7 @@ export class Loads {
     };
     try {
       let seen: number | undefined;
-      let hit = await deadline.for(call.read(decode, (stamp) => (seen = stamp)));
+      let hit = await deadline.for(call.read(decode, (writeId) => (seen = writeId)));
       if (hit !== undefined) return { hit };
       const claimed =
         seen === undefined
@@ -127,7 +127,7 @@ export class Loads {
           : await deadline.for(this.#briefly(this.#ticket(call, seen)));
       const ticket = claimed === 'refused' ? undefined : claimed;
       // Another load may have ended meanwhile.
-      if (ticket && (ticket.stamp > 0 ? ticket.stamp !== seen : entries.peek(ticket.stamp)))
+      if (ticket && (ticket.writeId > 0 ? ticket.writeId !== seen : entries.peek(ticket.writeId)))
         hit = await deadline.for(call.read(decode));
       if (hit !== undefined) return { hit };
       const own = ownLoads();
@@ -170,23 +170,24 @@ export class Loads {
     seen: number,
   ): Promise<Ticket | 'refused' | undefined> {
     const { counters, windows } = this.#init;
-    const isUsable = (stamp: number): boolean => (counters.arePerKey ? stamp !== 0 : stamp < 0);
+    const isUsable = (writeId: number): boolean =>
+      counters.arePerKey ? writeId !== 0 : writeId < 0;
     if (windows.writes.waiting >= pendingWritesMin) return undefined;
     if (!isUsable(seen)) await this.#claims.getOrInsertComputed(key, () => this.#claim(key));
     const { count } = counters;
-    const [[stamp], proof] = await Promise.all([
+    const [[writeId], proof] = await Promise.all([
       counters.readKey(key, count),
       this.#proof(tags, count),
     ]);
-    if (!isUsable(stamp)) return 'refused';
-    return proof === undefined ? undefined : { stamp, proof };
+    if (!isUsable(writeId)) return 'refused';
+    return proof === undefined ? undefined : { writeId, proof };
   }
 
   async #claim(key: string): Promise<void> {
-    const { counters, newStamp } = this.#init;
+    const { counters, newWriteId } = this.#init;
     try {
       await counters.create();
-      const change = { key, stamp: -newStamp(), ttlMs: claimMs, expected: 0 };
+      const change = { key, writeId: -newWriteId(), ttlMs: claimMs, expected: 0 };
       await counters.writeKey(change, counters.count);
     } finally {
       this.#claims.delete(key);
@@ -304,36 +305,36 @@ export class Loads {
     load.detached.resolve();
   }
 
-  async #store(call: Call<unknown>, { stamp: expected, proof }: Ticket, value: Loaded) {
+  async #store(call: Call<unknown>, { writeId: expected, proof }: Ticket, value: Loaded) {
     const { core, counters, entries, keep } = this.#init;
     const { key, tags, ttlMs } = call;
     const { count, arePerKey } = counters;
     if (value === undefined) {
-      // Otherwise misses of keys that don't exist would displace values. Other loads can still use the stamp.
+      // Otherwise misses of keys that don't exist would displace values. Other loads can still use the write id.
       if (arePerKey && expected < 0)
-        await counters.writeKey({ key, stamp: expected, ttlMs: 1, expected }, count);
+        await counters.writeKey({ key, writeId: expected, ttlMs: 1, expected }, count);
       return;
     }
     const about = { key, tags, expiresAtMs: core.clock.wallMs() + ttlMs };
     // An invalid value would take the place of a later load's.
     if ((await this.#proof(tags, count)) !== proof) return;
     if (!arePerKey) {
-      // A shared counter has no conditional write, so each process keeps its own load under the ticket's stamp.
+      // A shared counter has no conditional write, so each process keeps its own load under the ticket's write id.
       if (expected > 0) return;
       entries.drop(expected);
       return void keep(about, value, proof, expected);
     }
     const outcome = Promise.withResolvers<void>();
-    const stamp = keep(about, value, outcome.promise);
-    if (stamp === 0) return;
+    const writeId = keep(about, value, outcome.promise);
+    if (writeId === 0) return;
     let isStored = false;
     try {
-      const change = { key, stamp, ttlMs: ttlOf(ttlMs, 0), expected };
+      const change = { key, writeId, ttlMs: ttlOf(ttlMs, 0), expected };
       isStored = (await counters.writeKey(change, count)) === 'done';
     } finally {
-      const entry = entries.peek(stamp);
+      const entry = entries.peek(writeId);
       if (isStored && entry !== undefined) entry.proof = proof;
-      entries.drop(isStored ? expected : stamp);
+      entries.drop(isStored ? expected : writeId);
       outcome.resolve();
     }
   }
@@ -360,5 +361,5 @@ function waitsForAny(load: Load, others: readonly Load[]): boolean {
 }
 
 function isSame(one: Ticket | undefined, other: Ticket | undefined): boolean {
-  return one !== undefined && one.stamp === other?.stamp && one.proof === other.proof;
+  return one !== undefined && one.writeId === other?.writeId && one.proof === other.proof;
 }

@@ -11,31 +11,32 @@ import type { Core } from '../runtime/core.ts';
 import { jsonBytes } from '../values/formats.ts';
 
 const from = is.text;
-const stamp = is.count;
+/** Messages carry it in the fields `stamp` and `stamps`, as release 0.9 does. */
+const writeId = is.count;
 const shapes = [
   // Only for a process that has shown that it knows them. The bytes are those of the found values, in order.
-  is.object({ from, type: is.oneOf(['ask-many']), stamps: is.list(stamp) }),
+  is.object({ from, type: is.oneOf(['ask-many']), stamps: is.list(writeId) }),
   is.object({
     from,
     type: is.oneOf(['values']),
-    found: is.list(is.tuple(stamp, is.text, is.list(is.text), is.finite, is.text, is.count)),
-    missing: is.list(stamp),
+    found: is.list(is.tuple(writeId, is.text, is.list(is.text), is.finite, is.text, is.count)),
+    missing: is.list(writeId),
   }),
-  is.object({ from, type: is.oneOf(['ask', 'inherited']), stamp }),
+  is.object({ from, type: is.oneOf(['ask', 'inherited']), stamp: writeId }),
   is.object({ from, type: is.oneOf(['roll-call', 'bye']) }),
   is.object({ from, type: is.oneOf(['here']), startedAtMs: is.finite }),
   // A value's first message, and the rest of its bytes.
   is.object({
     from,
     type: is.oneOf(['value', 'inheritance']),
-    stamp,
+    stamp: writeId,
     key: is.text,
     tags: is.list(is.text),
     expiresAtMs: is.finite,
     proof: is.text,
     length: is.count,
   }),
-  is.object({ from, type: is.oneOf(['part']), stamp, at: is.count }),
+  is.object({ from, type: is.oneOf(['part']), stamp: writeId, at: is.count }),
 ] as const;
 
 export type Message = is.Infer<(typeof shapes)[number]>;

@@ -1,6 +1,6 @@
 /**
- * Moves values between processes, which affects only the hit rate: a stamp never changes its meaning.
- * Each process answers for the stamps of its own writers, and of those that it inherits from a closing one.
+ * Moves values between processes, which affects only the hit rate: a write id never changes its meaning.
+ * Each process answers for the write ids of its own writers, and of those that it inherits from a closing one.
  *
  * Fetches that begin together travel in one `ask-many`, and small values return in one `values`. Release 0.9
  * sends its first fetches as single `ask`s.
@@ -31,7 +31,7 @@ const handOverRoundsMax = 5;
 type Route = { readonly process: string } | 'silent' | 'probing';
 
 interface Fetch {
-  readonly stamp: number;
+  readonly writeId: number;
   readonly to: string;
   readonly entry: PromiseWithResolvers<Entry | undefined>;
 }
@@ -60,11 +60,11 @@ export class Peers {
   readonly #unsent = new Map<number, Fetch[]>();
   /** The value that each process is in the middle of sending. */
   readonly #assemblies = new Map<string, Assembly>();
-  #lastStamp = serialsPerWriter - 1;
+  #lastWriteId = serialsPerWriter - 1;
   /** Resolves when the values so far have been passed to the link. */
   #turn: Promise<unknown> = Promise.resolve();
   #unsentBytes = 0;
-  #onInherited: ((stamp: number) => void) | undefined;
+  #onInherited: ((writeId: number) => void) | undefined;
 
   constructor(core: Core, channel: ByteString, entries: Entries, waitMs: number) {
     this.#core = core;
@@ -79,24 +79,24 @@ export class Peers {
     this.#roster.announce(everyone);
   }
 
-  newStamp(): number {
-    if (++this.#lastStamp % serialsPerWriter === 0) {
+  newWriteId(): number {
+    if (++this.#lastWriteId % serialsPerWriter === 0) {
       const { random } = this.#core.client.backend;
       const writer = 1 + random.below(2 ** 31 - 1);
-      this.#lastStamp = writer * serialsPerWriter + random.below(serialsPerWriter / 2);
+      this.#lastWriteId = writer * serialsPerWriter + random.below(serialsPerWriter / 2);
       this.#ownWriters.add(writer);
     }
-    return this.#lastStamp;
+    return this.#lastWriteId;
   }
 
-  fetch(stamp: number): Promise<Entry | undefined> | undefined {
-    const writer = writerOf(stamp);
+  fetch(writeId: number): Promise<Entry | undefined> | undefined {
+    const writer = writerOf(writeId);
     const route = this.#routes.get(writer);
     if (route === 'probing' || (route === undefined && this.#ownWriters.has(writer)))
       return undefined;
-    if (route !== 'silent') return this.#ask(stamp, route?.process ?? everyone);
+    if (route !== 'silent') return this.#ask(writeId, route?.process ?? everyone);
     this.#routes.set(writer, 'probing');
-    void this.#ask(stamp, everyone);
+    void this.#ask(writeId, everyone);
     return undefined;
   }
 
@@ -105,19 +105,21 @@ export class Peers {
    * A closing process often moves the leader, which can lose messages, so it repeats what is not confirmed.
    */
   async handOver(): Promise<void> {
-    const stamps = this.#entries.stamps().filter((each) => this.#ownWriters.has(writerOf(each)));
-    const unconfirmed = new Set(stamps);
+    const writeIds = this.#entries
+      .writeIds()
+      .filter((each) => this.#ownWriters.has(writerOf(each)));
+    const unconfirmed = new Set(writeIds);
     const confirmed = new CancelController();
-    const confirm = (stamp: number): void => {
-      if (unconfirmed.delete(stamp) && unconfirmed.size === 0) confirmed.fire(undefined);
+    const confirm = (writeId: number): void => {
+      if (unconfirmed.delete(writeId) && unconfirmed.size === 0) confirmed.fire(undefined);
     };
     this.#onInherited = confirm;
     for (let rounds = 0; rounds < handOverRoundsMax && unconfirmed.size > 0; rounds++) {
       const heir = await this.#roster.findHeir();
       if (heir === undefined) break;
-      for (const stamp of unconfirmed) {
-        const entry = await this.#liveEntry(this.#entries.peek(stamp));
-        if (entry === undefined) confirm(stamp);
+      for (const writeId of unconfirmed) {
+        const entry = await this.#liveEntry(this.#entries.peek(writeId));
+        if (entry === undefined) confirm(writeId);
         else if (!(await this.#give(heir, 'inheritance', entry))) break;
       }
       await waitForPeer(this.#core, confirmationMs, confirmed);
@@ -125,12 +127,12 @@ export class Peers {
     if (!this.#roster.isAlone) await this.mailbox.send(everyone, { type: 'bye' });
   }
 
-  #ask(stamp: number, to: string): Promise<Entry | undefined> {
-    const known = this.#fetches.get(stamp);
+  #ask(writeId: number, to: string): Promise<Entry | undefined> {
+    const known = this.#fetches.get(writeId);
     if (known !== undefined) return known.entry.promise;
-    const fetch = { stamp, to, entry: Promise.withResolvers<Entry | undefined>() };
-    const writer = writerOf(stamp);
-    this.#fetches.set(stamp, fetch);
+    const fetch = { writeId, to, entry: Promise.withResolvers<Entry | undefined>() };
+    const writer = writerOf(writeId);
+    this.#fetches.set(writeId, fetch);
     this.fetches++;
     if (this.#unsent.getOrInsert(writer, []).push(fetch) === 1)
       void Promise.resolve().then(() => this.#request(writer, to));
@@ -141,23 +143,23 @@ export class Peers {
     const fetches = this.#unsent.get(writer)!;
     this.#unsent.delete(writer);
     const route = this.#routes.get(writer);
-    const all = fetches.map(({ stamp }) => stamp);
-    for (const stamps of partsOf(all, partSize))
-      void this.mailbox.send(to, { type: 'ask-many', stamps });
+    const all = fetches.map(({ writeId }) => writeId);
+    for (const writeIds of partsOf(all, partSize))
+      void this.mailbox.send(to, { type: 'ask-many', stamps: writeIds });
     const ended = new CancelController();
     void Promise.all(fetches.map(({ entry }) => entry.promise)).then(() => ended.fire(undefined));
     await waitForPeer(this.#core, this.#waitMs, ended);
-    const unanswered = fetches.filter((fetch) => this.#fetches.get(fetch.stamp) === fetch);
+    const unanswered = fetches.filter((fetch) => this.#fetches.get(fetch.writeId) === fetch);
     if (unanswered.length === 0) return;
     // Each answer renews the route. A writer that has answered others meanwhile is only busy.
     const latest = this.#routes.get(writer);
     if (typeof latest !== 'object' || latest === route) this.#setRoute(writer, 'silent');
-    for (const { stamp } of unanswered) this.#endFetch(stamp, undefined);
+    for (const { writeId } of unanswered) this.#endFetch(writeId, undefined);
   }
 
-  #endFetch(stamp: number, entry: Entry | undefined): void {
-    this.#fetches.get(stamp)?.entry.resolve(entry);
-    this.#fetches.delete(stamp);
+  #endFetch(writeId: number, entry: Entry | undefined): void {
+    this.#fetches.get(writeId)?.entry.resolve(entry);
+    this.#fetches.delete(writeId);
   }
 
   #setRoute(writer: number, route: Route): void {
@@ -183,61 +185,61 @@ export class Peers {
       case 'inherited':
         return this.#onInherited?.(message.stamp);
       case 'part':
-        return this.#addPart(message, bytes);
+        return this.#addPart(from, message.stamp, message.at, bytes);
       case 'bye':
         return this.#forget(from);
     }
   }
 
-  #answered(process: string, stamp: number, entry: Entry | undefined): void {
-    this.#setRoute(writerOf(stamp), { process });
+  #answered(process: string, writeId: number, entry: Entry | undefined): void {
+    this.#setRoute(writerOf(writeId), { process });
     if (entry !== undefined) this.#entries.add(entry);
-    this.#endFetch(stamp, entry);
+    this.#endFetch(writeId, entry);
   }
 
   #addValues({ from, found, missing }: Extract<Message, { type: 'values' }>, bytes: Uint8Array) {
-    for (const stamp of missing) this.#answered(from, stamp, undefined);
+    for (const writeId of missing) this.#answered(from, writeId, undefined);
     let at = 0;
-    for (const [stamp, key, tags, expiresAtMs, proof, length] of found) {
+    for (const [writeId, key, tags, expiresAtMs, proof, length] of found) {
       if (at + length > bytes.length) return;
       // A copy, because a view would keep the whole message in memory.
       const value = new Uint8Array(bytes.subarray(at, at + length));
       at += length;
-      this.#answered(from, stamp, { stamp, key, tags, expiresAtMs, value, proof });
+      this.#answered(from, writeId, { writeId, key, tags, expiresAtMs, value, proof });
     }
   }
 
   #forget(process: string): void {
     for (const [writer, route] of this.#routes)
       if (typeof route === 'object' && route.process === process) this.#routes.delete(writer);
-    for (const [stamp, { to }] of this.#fetches)
-      if (to === process) void this.mailbox.send(everyone, { type: 'ask', stamp });
+    for (const [writeId, { to }] of this.#fetches)
+      if (to === process) void this.mailbox.send(everyone, { type: 'ask', stamp: writeId });
   }
 
   #beginValue(message: Extract<Message, { key: string }>, bytes: Uint8Array): void {
-    const { from, stamp, key, tags, expiresAtMs, proof, length } = message;
+    const { from, stamp: writeId, key, tags, expiresAtMs, proof, length } = message;
     this.#endAssembly(from);
     if (length > valueBytesMax) return;
-    const entry = { stamp, key, tags, expiresAtMs, value: new Uint8Array(length), proof };
+    const entry = { writeId, key, tags, expiresAtMs, value: new Uint8Array(length), proof };
     const cancel = after(this.#core.clock, bytes.length < length ? assemblyMsMax : Infinity, () =>
       this.#endAssembly(from),
     );
     const isInherited = message.type === 'inheritance';
     this.#assemblies.set(from, { entry, isInherited, filled: 0, cancel });
-    this.#addPart({ from, stamp, at: 0 }, bytes);
+    this.#addPart(from, writeId, 0, bytes);
   }
 
-  #addPart({ from, stamp, at }: { from: string; stamp: number; at: number }, bytes: Uint8Array) {
+  #addPart(from: string, writeId: number, at: number, bytes: Uint8Array): void {
     const assembly = this.#assemblies.get(from);
-    if (assembly?.entry.stamp !== stamp || assembly.filled !== at) return;
+    if (assembly?.entry.writeId !== writeId || assembly.filled !== at) return;
     const { entry } = assembly;
     if (at + bytes.length > entry.value.length) return;
     entry.value.set(bytes, at);
     assembly.filled += bytes.length;
     if (assembly.filled < entry.value.length) return;
     this.#endAssembly(from);
-    this.#answered(from, stamp, entry);
-    if (assembly.isInherited) void this.mailbox.send(from, { type: 'inherited', stamp });
+    this.#answered(from, writeId, entry);
+    if (assembly.isInherited) void this.mailbox.send(from, { type: 'inherited', stamp: writeId });
   }
 
   #endAssembly(process: string): void {
@@ -253,11 +255,11 @@ export class Peers {
   }
 
   /** Answers take turns. A value whose `set()` is pending gets a later one, so that it holds up no other. */
-  #answer(to: string, stamps: readonly number[]): void {
+  #answer(to: string, writeIds: readonly number[]): void {
     const lateMs = this.#core.clock.monotonicMs() + this.#waitMs;
-    const own = stamps.filter((stamp) => this.#ownWriters.has(writerOf(stamp)));
-    const byPendingSet = Map.groupBy(own, (stamp) => {
-      const proof = this.#entries.use(stamp)?.proof;
+    const own = writeIds.filter((writeId) => this.#ownWriters.has(writerOf(writeId)));
+    const byPendingSet = Map.groupBy(own, (writeId) => {
+      const proof = this.#entries.use(writeId)?.proof;
       return typeof proof === 'string' ? undefined : proof;
     });
     for (const [pending, group] of byPendingSet)
@@ -267,7 +269,7 @@ export class Peers {
   }
 
   /** A value whose caller has stopped waiting meanwhile is not worth its bytes. */
-  async #reply(to: string, stamps: readonly number[], lateMs: number): Promise<void> {
+  async #reply(to: string, writeIds: readonly number[], lateMs: number): Promise<void> {
     const found: Proven[] = [];
     const missing: number[] = [];
     let foundBytes = 0;
@@ -276,11 +278,11 @@ export class Peers {
         await this.#giveMany(to, found.splice(0), missing.splice(0), foundBytes);
       foundBytes = 0;
     };
-    for (const stamp of stamps) {
+    for (const writeId of writeIds) {
       const isLate = this.#core.clock.monotonicMs() > lateMs;
-      const entry = isLate ? undefined : await this.#liveEntry(this.#entries.peek(stamp));
+      const entry = isLate ? undefined : await this.#liveEntry(this.#entries.peek(writeId));
       if (entry === undefined) {
-        missing.push(stamp);
+        missing.push(writeId);
         continue;
       }
       const size = sizeOf(entry);
@@ -295,20 +297,20 @@ export class Peers {
 
   #giveMany(to: string, entries: readonly Proven[], missing: readonly number[], size: number) {
     const found = entries.map(
-      ({ stamp, key, tags, expiresAtMs, proof, value }) =>
-        [stamp, key, tags, expiresAtMs, proof, value.length] as const,
+      ({ writeId, key, tags, expiresAtMs, proof, value }) =>
+        [writeId, key, tags, expiresAtMs, proof, value.length] as const,
     );
     const bytes = joinBytes(entries.map(({ value }) => value));
     return this.#pace(this.mailbox.send(to, { type: 'values', found, missing }, bytes), size);
   }
 
   #give(to: string, type: 'value' | 'inheritance', entry: Proven): Promise<boolean> {
-    const { stamp, key, tags, expiresAtMs, proof, value } = entry;
-    const head = { type, stamp, key, tags, expiresAtMs, proof, length: value.length };
+    const { writeId, key, tags, expiresAtMs, proof, value } = entry;
+    const head = { type, stamp: writeId, key, tags, expiresAtMs, proof, length: value.length };
     const part = (at: number): Uint8Array => value.subarray(at, at + partBytes);
     let sent = this.mailbox.send(to, head, part(0));
     for (let at = partBytes; at < value.length; at += partBytes)
-      sent = this.mailbox.send(to, { type: 'part', stamp, at }, part(at));
+      sent = this.mailbox.send(to, { type: 'part', stamp: writeId, at }, part(at));
     return this.#pace(sent, sizeOf(entry));
   }
 

@@ -175,7 +175,7 @@ export class SharedCache<Value, Given = Value> {
     if (hit !== undefined) return this.#counted(hit);
     const found = await this.#state.loads.getOrLoad({
       ...{ key, signal, ...lifetime },
-      read: (decode, onStamp) => this.#read(key, decode, onStamp),
+      read: (decode, onWriteId) => this.#read(key, decode, onWriteId),
       decode: this.#decode,
       load: async (context) => {
         const value = await load(context);
@@ -286,9 +286,9 @@ export class SharedCache<Value, Given = Value> {
   async #read(
     key: string,
     decode = this.#decode,
-    onStamp?: (stamp: number) => void,
+    onWriteId?: (writeId: number) => void,
   ): Promise<Value | undefined> {
-    return (await this.#state.read([key], decode, onStamp))[0];
+    return (await this.#state.read([key], decode, onWriteId))[0];
   }
 
   #counted<Found>(value: Found): Found {

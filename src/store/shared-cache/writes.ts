@@ -32,7 +32,7 @@ export interface Change {
   readonly tags: readonly string[];
   readonly expiresAtMs: number;
   /** 0 deletes the key, and undefined writes nothing. */
-  readonly stamp: number | undefined;
+  readonly writeId: number | undefined;
   /** A read that must end first. It neither rejects nor takes long, so the change can join a group. */
   readonly earlier?: Promise<unknown> | undefined;
 }
@@ -98,7 +98,7 @@ export class Writes {
     );
   }
 
-  invalidate(tags: readonly string[], stamp: number, limits: Limits): Promise<void> {
+  invalidate(tags: readonly string[], writeId: number, limits: Limits): Promise<void> {
     const { counters, layout } = this.#init;
     let previous: Promise<unknown> | undefined;
     const start = (part: readonly string[]): Promise<unknown> => {
@@ -106,7 +106,7 @@ export class Writes {
         const { count } = counters;
         const [versions, ...areWritten] = await Promise.all([
           counters.versionsOf([], count),
-          ...part.map((tag) => counters.write(layout.ofTag(tag, count), stamp)),
+          ...part.map((tag) => counters.write(layout.ofTag(tag, count), writeId)),
         ]);
         if (versions === undefined || areWritten.includes(false)) await this.#clearSoon();
       };
@@ -161,10 +161,10 @@ export class Writes {
     const { core, counters } = this.#init;
     const { count, era } = counters;
     const nowMs = core.clock.wallMs();
-    const written = changes.map(({ key, aliases, expiresAtMs, stamp }) =>
-      stamp === undefined
+    const written = changes.map(({ key, aliases, expiresAtMs, writeId }) =>
+      writeId === undefined
         ? undefined
-        : counters.writeKey({ key, aliases, stamp, ttlMs: ttlOf(expiresAtMs, nowMs) }, count),
+        : counters.writeKey({ key, aliases, writeId, ttlMs: ttlOf(expiresAtMs, nowMs) }, count),
     );
     const byTags = new Map<string, Promise<string | undefined>>();
     const proofOf = ({ tags }: Change) =>

@@ -38,7 +38,7 @@ it('a page costs one request and one reply, which also names the evicted values'
   const values = numbers(100).map((at) => 'é'.repeat(at));
   const { store, other, there, keys, within } = await holding(values);
   const { entries } = stateOf(store);
-  entries.drop(entries.latest('7')!.stamp);
+  entries.drop(entries.latest('7')!.writeId);
   const [writer, reader] = [tap(store, unchanged), tap(other, unchanged)];
   expect(await within(20, there.getMany(keys))).toEqual(values.with(7, undefined!));
   expect([reader.types(), writer.types()]).toEqual([['ask-many'], ['values']]);

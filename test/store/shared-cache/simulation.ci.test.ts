@@ -74,13 +74,13 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     () => plant(Counters.prototype, 'versionsOf', (read, _, count) => read([], count)),
   ],
   [
-    'uses its own copy of a key without the stamp',
+    'uses its own copy of a key without the write id',
     [],
     'stale after set',
     () => {
       let last: unknown;
       plant(Entries.prototype, 'latest', (latest, key) => (last = latest(key)));
-      plant(Entries.prototype, 'use', (use, stamp) => use(stamp) ?? last);
+      plant(Entries.prototype, 'use', (use, writeId) => use(writeId) ?? last);
     },
   ],
   [
