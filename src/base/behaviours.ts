@@ -103,6 +103,7 @@ const behaviours = {
     'backup-marks',
     'batches',
     'bounded-delays',
+    'cache-rows',
     'caught-steps',
     'deterministic-globals',
     'marked-journals',

@@ -1,12 +1,16 @@
 /**
- * A shared cache's counters for single keys, up to a limit. A counter holds a write id, and a missing one
+ * A shared cache's counters at level 0.9, up to a limit. A counter holds a write id, and a missing one
  * counts as 0, so freeing it only causes a miss.
  *
  * Release 0.8 gives a key only a slot, whose counter it shares with other keys. The counters here are
  * grouped by that slot, and a write of either kind removes the slot's counters of the other kind. So
  * clients need not agree on which kind they use.
+ *
+ * From level 0.10 on, the counters are rows (`cache-rows.ts`). The reads here then find no value, and the
+ * writes only remove the key's row.
  */
 import { type ByteString, leadingNumber, sortable, sortableLength } from './byte-string.ts';
+import { addressOf, CacheRows, recordOf } from './cache-rows.ts';
 import { counterPrefix, internalMark } from './record-keys.ts';
 import type { Records } from './records/records.ts';
 import { SortedSet } from './records/sorted-set.ts';
@@ -16,18 +20,17 @@ import { type NativeView, native, rule } from './view.ts';
 /** `order` rises with each write of the cache. `expiresMs` is 0 without a TTL. */
 type Counter = readonly [id: string, writeId: number, order: number, expiresMs: number];
 
-export const cacheKeysPrefix = '#cache/';
 export const droppedPerCall = 500;
 const aliasesMax = 8;
 /** Only keys that were chosen to collide fill a slot. */
 const slotCountersMax = 32;
 /** More than a write adds, so that a cache can shrink. */
-const freedPerWrite = 2;
+export const freedPerWrite = 2;
 /** Unless the space is needed, an expired counter stays this long, because a load may rely on it. */
-const lingerMs = 600_000;
+export const lingerMs = 600_000;
 
 const cachePattern = `^${counterPrefix}[^/\\u0100-\\uffff]{1,3000}${internalMark}`;
-const cacheShape = is.matching(new RegExp(`${cachePattern}$`));
+export const cacheShape = is.matching(new RegExp(`${cachePattern}$`));
 export const isKeySlot = is.matching(new RegExp(`${cachePattern}k[0-9a-z]{1,5}$`));
 const idShape = is.matching(/^[0-9a-z]{1,16}$/);
 
@@ -37,7 +40,11 @@ const aliasesShape = (value: unknown): value is readonly is.Infer<typeof keyShap
 
 const cacheOf = (slot: ByteString): ByteString => slot.slice(0, slot.lastIndexOf('!') + 1);
 const nameOf = (slot: ByteString): string => slot.slice(slot.lastIndexOf('!') + 1);
-const recordOf = (key: ByteString): ByteString => cacheKeysPrefix + key.slice(counterPrefix.length);
+const numberOf = (slot: ByteString): number => Number.parseInt(nameOf(slot).slice(1), 36);
+
+/** Whether rows have replaced the counters of the slot's cache. A query cannot ask for the level. */
+export const hasRows = (records: Records, slot: ByteString): boolean =>
+  CacheRows.toRead(records, cacheOf(slot)) !== undefined;
 
 export const getCacheKey = rule({
   name: 'cache-get',
@@ -46,7 +53,11 @@ export const getCacheKey = rule({
   args: keyShape,
   run(view, [slot, id]): readonly [writeId: number, leftMs?: number] {
     view.authorize('read', slot);
-    const [, writeId, , expiresMs] = counterOf(native(view, 'a shared cache').records, slot, id);
+    const { records } = native(view, 'a shared cache');
+    const rows = CacheRows.toRead(records, cacheOf(slot));
+    // A client takes a negative number for that of a load: it misses, and shares its loads until the number changes.
+    if (rows !== undefined) return [-1 - rows.get(addressOf(numberOf(slot), id))[2]];
+    const [, writeId, , expiresMs] = counterOf(records, slot, id);
     return expiresMs === 0 ? [writeId] : [writeId, expiresMs - view.nowMs];
   },
 });
@@ -76,6 +87,13 @@ export const setCacheKey = rule({
     view.authorize('write', slot);
     for (const alias of aliases) view.authorize('write', alias[0]);
     const { records, nowMs } = view;
+    if (view.has('cache-rows')) {
+      CacheRows.toWrite(view, cacheOf(slot));
+      // A load replaces nothing, so it need not remove what newer clients have stored.
+      if (expected !== null) return 'changed';
+      for (const key of [[slot, id] as const, ...aliases]) deleteRow(view, ...key);
+      return 'done';
+    }
     if (expected !== null && expected !== counterOf(records, slot, id)[1]) return 'changed';
     free(records, slot, id);
     for (const alias of aliases) free(records, alias[0], alias[1]);
@@ -97,18 +115,34 @@ export const dropCacheKeys = rule({
   name: 'cache-drop',
   since: 'cache-keys',
   args: cacheShape,
-  run(view, cache): boolean {
+  run(anyView, cache): boolean {
+    const view = native(anyView, 'a shared cache');
     view.authorize('write', `${cache}k`, `${cache}l`);
-    const table = new Table(native(view, 'a shared cache').records, cache);
-    for (let left = droppedPerCall; left > 0 && table.size > 0; left--) table.freeOldest();
-    return table.size > 0;
+    const { records } = view;
+    if (freeOldCounters(records, cache, droppedPerCall)) return true;
+    const rows = CacheRows.toRead(records, cache) && CacheRows.toWrite(view, cache);
+    return rows?.drop(droppedPerCall) ?? false;
   },
 });
+
+/** Frees up to `count` counters of level 0.9, the oldest first, and returns whether any are left. */
+export function freeOldCounters(records: Records, cache: ByteString, count: number): boolean {
+  const table = new Table(records, cache);
+  for (let left = count; left > 0 && table.size > 0; left--) table.freeOldest();
+  return table.size > 0;
+}
 
 /** A write of the slot's shared counter. Its client would not notice the other kind in a full store, so it never fails. */
 export function setSlot(view: NativeView, slot: ByteString, writeId: number): void {
   new Table(view.records, cacheOf(slot)).remove(nameOf(slot), () => true);
-  view.setRecord(slot, writeId === 0 || view.isFull ? undefined : writeId);
+  const usesRows = view.has('cache-rows');
+  if (usesRows) CacheRows.toWrite(view, cacheOf(slot))?.deleteSlot(numberOf(slot));
+  view.setRecord(slot, writeId === 0 || view.isFull || usesRows ? undefined : writeId);
+}
+
+function deleteRow(view: NativeView, slot: ByteString, id: string): void {
+  free(view.records, slot, id);
+  CacheRows.toWrite(view, cacheOf(slot))?.delete(addressOf(numberOf(slot), id));
 }
 
 function free(records: Records, slot: ByteString, id: string): void {

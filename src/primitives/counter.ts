@@ -1,7 +1,7 @@
 /** The store operations on counters. A counter is a record that holds a safe integer. */
 import { QuorateError } from '../base/errors.ts';
 import { toText } from './byte-string.ts';
-import { isKeySlot, setSlot } from './cache-keys.ts';
+import { hasRows, isKeySlot, setSlot } from './cache-keys.ts';
 import { cacheHeadPrefix, counterPrefix, isCacheCounter } from './record-keys.ts';
 import * as is from './shape.ts';
 import { requireBlobs, rule, type View } from './view.ts';
@@ -13,7 +13,11 @@ export const getCounter = rule({
   since: 'always',
   query: true,
   args: counterKey,
-  run: (view, key): number => readCounter(view, key),
+  run(view, key): number {
+    const value = readCounter(view, key);
+    const isOfKey = view.native && isCacheCounter(key) && isKeySlot(key);
+    return isOfKey && hasRows(view.records, key) ? 0 : value;
+  },
 });
 
 export const addToCounter = rule({

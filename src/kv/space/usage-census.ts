@@ -11,7 +11,7 @@ import type { Clock } from '../../ports/clock.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { StoreView } from '../../ports/store.ts';
 import { toText } from '../../primitives/byte-string.ts';
-import { cacheKeysPrefix } from '../../primitives/cache-keys.ts';
+import { cacheKeysPrefix } from '../../primitives/cache-rows.ts';
 import { ownerOf } from '../../primitives/queue/notices.ts';
 import { counterPrefix, unescaped } from '../../primitives/record-keys.ts';
 import type { KvMachine } from '../machine.ts';

@@ -9,6 +9,7 @@
  */
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { writeCache } from '../../primitives/cache-rules.ts';
 import type { WireCall } from '../../primitives/native/protocol.ts';
 
 export const holdMsMax = 4;
@@ -25,10 +26,13 @@ export const heldMax = 8;
 const credit = { initial: 4, max: 32, timeout: 2 };
 export const pausedBatches = 500;
 
-/** A call counts once for each value that it writes, because a machine commits many commands in one. */
+/** A call counts once for each value that it writes, because machines and caches send many writes in one. */
 export function operationsIn(calls: readonly WireCall[]): number {
   let operations = 0;
-  for (const call of calls) operations += Math.max(1, call[2]);
+  for (const { 0: name, 1: args, 2: blobs } of calls) {
+    const rows = name === writeCache.name && Array.isArray(args) ? args[2] : undefined;
+    operations += Math.max(1, Array.isArray(rows) ? rows.length : blobs);
+  }
   return operations;
 }
 

@@ -4,6 +4,7 @@
  * state.
  */
 import { dropCacheKeys, setCacheKey } from '../cache-keys.ts';
+import { authorizeCache, writeCache } from '../cache-rules.ts';
 import { authorizeChanges, type Changes } from '../changes.ts';
 import { addToCounter, freeCounters, setCounter } from '../counter.ts';
 import type { FenceArgs } from '../fence.ts';
@@ -51,6 +52,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
     view.authorize('read', slot);
     view.authorize('write', slot);
   }),
+  check(writeCache, (view, [cache]) => authorizeCache(view, 'write', cache)),
   check(dropCacheKeys, (view, cache) => view.authorize('write', `${cache}k`, `${cache}l`)),
   // Only check read access: a call that changes nothing, such as a denied one, needs no more.
   check(takeLimit, (view, [key]) => view.authorize('read', key)),

@@ -8,6 +8,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { allFeatures, type Features } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';
 import { dropCacheKeys, getCacheKey, setCacheKey } from '../cache-keys.ts';
+import { readCache, writeCache } from '../cache-rules.ts';
 import { addToCounter, freeCounters, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
 import { onKeyRevisionTimer, onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
@@ -94,7 +95,7 @@ import type { WireCall } from './protocol.ts';
 const rules: readonly (readonly AnyRule[])[] = [
   [getKey, putKey, pushItem, write, deleteRange],
   [getCounter, addToCounter, setCounter, takeLimit, takeQuota, resetLimit, countHits],
-  [freeCounters, getCacheKey, setCacheKey, dropCacheKeys],
+  [freeCounters, getCacheKey, setCacheKey, dropCacheKeys, readCache, writeCache],
   [acquireLock, tryLocks, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, extendClaim, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem, rescheduleItem],

@@ -4,19 +4,24 @@
  */
 import { warnOnce } from '../../base/warnings.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
-import { endOfTurn, nextSlice, waitAtMost } from '../../ports/sleep.ts';
+import { endOfTurn, waitAtMost } from '../../ports/sleep.ts';
+import { countersRange } from '../../primitives/cache-rules.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
 import { hasCode, isTransient, throwAsApplied } from '../backends/calls/failures.ts';
 import { ownText } from '../local/own-text.ts';
 import type { Core } from '../runtime/core.ts';
 import { Counters, type Windows } from './counters.ts';
 import { Entries, type Entry, proofOf, sizeOf } from './entries.ts';
-import { countersRange, Layout, plainKey } from './layout.ts';
+import { type Found, isSame, type KeyCounters } from './key-counters.ts';
+import { Layout, plainKey } from './layout.ts';
 import { Loads } from './loads.ts';
-import { partSize, partsOf } from './parts.ts';
+import { OldCounters } from './old-counters.ts';
+import { partSize } from './parts.ts';
 import { Peers, valueBytesMax } from './peers.ts';
 import { type ReadLease, readLeaseOf } from './read-lease.ts';
-import { type Change, type Part, type Proofs, Writes } from './writes.ts';
+import { RowCounters } from './row-counters.ts';
+import type { Described, Item, Values } from './write-part.ts';
+import { Writes } from './writes.ts';
 
 export interface CacheSettings {
   readonly bytesMax: number;
@@ -25,24 +30,11 @@ export interface CacheSettings {
   readonly readLeases: boolean;
 }
 
-type Described = Pick<Entry, 'key' | 'tags' | 'expiresAtMs'>;
-
-/** A value to set. One that has expired deletes its key. */
-export interface Item extends Omit<Change, 'writeId'> {
-  readonly value: Uint8Array | Promise<Uint8Array>;
-}
-
-/** Values that are kept as unproven entries, until `end` gets the outcome of their writes. */
-interface Held {
-  readonly changes: Part['changes'];
-  end(proofs: Proofs): Promise<void>;
-}
-
 /** With more reads than this waiting, a get would not end in time. */
 const waitingReadsMax = 20_000;
 /** A key and its tags must fit in one message, and each tag costs every get a read. */
 const describedBytesMax = 2 ** 17;
-const noTags: readonly string[] = [];
+export const noTags: readonly string[] = [];
 const noValue = new Uint8Array();
 
 /** @param earlier what must end first. The delete keeps its place among the writes meanwhile. */
@@ -63,6 +55,7 @@ export class CacheState {
   readonly #layout: Layout;
   readonly #windows: Windows;
   readonly #counters: Counters;
+  readonly #keyCounters: () => KeyCounters;
   readonly #writes: Writes;
   #opening: Promise<void> | undefined;
   #isOpen = false;
@@ -75,18 +68,24 @@ export class CacheState {
     this.settings = settings;
     this.entries = new Entries(settings.bytesMax, core.clock);
     this.peers = new Peers(core, layout.channel, this.entries, settings.waitMs);
-    this.loads = new Loads({
-      ...{ core, counters, windows, entries: this.entries, waitMs: settings.waitMs },
-      newWriteId: () => this.peers.newWriteId(),
-      keep: (...args) => this.#keep(...args),
-      report: (error) => this.#report(error),
-    });
+    const { entries, peers } = this;
+    const parts = { core, layout, counters, windows };
+    const rows = new RowCounters(parts);
+    const old = new OldCounters(parts, entries, () => peers.newWriteId());
+    const keyCounters = () => (core.executor.cluster.has('cache-rows') ? rows : old);
+    const values: Values = {
+      entries,
+      keep: (about, value, proof) => this.#keep(about, value, proof),
+    };
+    const report = (error: unknown) => this.#report(error);
+    this.loads = new Loads({ core, windows, values, keyCounters, waitMs: settings.waitMs, report });
     this.#lease = settings.readLeases ? readLeaseOf(core) : undefined;
     this.#core = core;
     this.#layout = layout;
     this.#windows = windows;
     this.#counters = counters;
-    this.#writes = new Writes({ core, name, layout, counters, open: () => this.#open() });
+    this.#keyCounters = keyCounters;
+    this.#writes = new Writes({ ...parts, name, values, keyCounters, open: () => this.#open() });
     // A new replica can then inherit values before its first call.
     const task = { action: 'open a shared cache', fields: { name }, isFinal: isLasting };
     core.client
@@ -104,8 +103,8 @@ export class CacheState {
     const wallMs = this.#core.clock.wallMs();
     if (!this.#lease.isHeld(wallMs)) return undefined;
     const entry = this.entries.latest(key);
-    if (entry?.witness === undefined || wallMs >= entry.expiresAtMs) return undefined;
-    return this.#lease.isUnchanged(entry.witness)
+    if (entry?.baseline === undefined || wallMs >= entry.expiresAtMs) return undefined;
+    return this.#lease.isUnchanged(entry.baseline)
       ? this.entries.use(entry.writeId)!.value
       : undefined;
   }
@@ -114,24 +113,26 @@ export class CacheState {
    * The values in the order of the keys. It stops waiting once the store and the writers have been silent for
    * `waitMs`, or twice that in a batch of several parts.
    *
-   * @param onWriteId gets what each key's counter holds
+   * @param tags those that the values probably have
+   * @param onFound gets what each key's counter holds
    * @throws QuorateError `native-store-required`
    */
   async read<Value>(
     keys: readonly string[],
     decode: (value: Uint8Array) => Value | undefined | Promise<Value | undefined>,
-    onWriteId?: (writeId: number) => void,
+    tags = noTags,
+    onFound?: (found: Found) => void,
   ): Promise<(Value | undefined)[]> {
     const { clock } = this.#core;
     const values: (Value | undefined)[] = keys.map(() => undefined);
     let answers = 0;
-    const answered = (writeId: number): void => {
+    const answered = (found: Found): void => {
       answers++;
-      onWriteId?.(writeId);
+      onFound?.(found);
     };
     const readOne = async (key: string, at: number): Promise<void> => {
       try {
-        const bytes = this.leased(key) ?? (await this.#lookUp(key, answered))?.value;
+        const bytes = this.leased(key) ?? (await this.#lookUp(key, tags, answered))?.value;
         values[at] = bytes && (await decode(bytes));
       } catch (error) {
         if (hasCode(error, 'native-store-required')) throw error;
@@ -157,32 +158,8 @@ export class CacheState {
     return [...values];
   }
 
-  /** Keeps the values without waiting for the store, so that a pending write holds no memory beyond `bytesMax`. */
-  async write(items: readonly Item[], limits: Limits): Promise<void> {
-    const encodings: Promise<number>[] = [];
-    const ended: Promise<void>[] = [];
-    let previous: Held | Promise<Held> | undefined;
-    const parts = partsOf(items, partSize).map((part, at): Part => {
-      const held =
-        previous === undefined
-          ? this.#hold(part, encodings, false)
-          : Promise.resolve(previous)
-              .then(() => nextSlice(this.#core.clock))
-              .then(() => this.#hold(part, encodings, true));
-      previous = held;
-      return {
-        changes: held instanceof Promise ? held.then(({ changes }) => changes) : held.changes,
-        size: part.reduce((sum, { tags }) => sum + 1 + tags.length, 0),
-        onEnd: endOnce(held, ended, at),
-      };
-    });
-    try {
-      await this.#writes.set(parts, limits);
-    } finally {
-      for (const part of parts) part.onEnd([]);
-      await Promise.all(ended);
-    }
-    await Promise.all(encodings).catch(throwAsApplied);
+  write(items: readonly Item[], limits: Limits): Promise<void> {
+    return this.#writes.set(items, limits);
   }
 
   async invalidate(keys: readonly string[], tags: readonly string[], limits: Limits) {
@@ -199,66 +176,30 @@ export class CacheState {
     await this.#counters.free(limits).catch(throwAsApplied);
   }
 
-  /** @param isLate whether the key's pending entry may be that of a later call */
-  #hold(items: readonly Item[], encodings: Promise<number>[], isLate: boolean): Held {
-    const { entries } = this;
-    const outcome = Promise.withResolvers<void>();
-    const replaced: (number | undefined)[] = [];
-    const encodedBefore = encodings.length;
-    const each = items.map((item): Change | Promise<Change> => {
-      const { key, aliases, tags, expiresAtMs, earlier, value } = item;
-      const latest = entries.latest(key);
-      const old = isLate && typeof latest?.proof !== 'string' ? undefined : latest?.writeId;
-      replaced.push(old);
-      if (old !== undefined) entries.retire(old);
-      const keep = (bytes: Uint8Array): number => this.#keep(item, bytes, outcome.promise);
-      const change = (writeId?: number): Change => ({
-        key,
-        aliases,
-        tags,
-        expiresAtMs,
-        earlier,
-        writeId,
-      });
-      if (ArrayBuffer.isView(value)) return change(keep(value));
-      encodings.push(value.then(keep));
-      return encodings.at(-1)!.then(change, () => change());
-    });
-    const changes = encodings.length === encodedBefore ? (each as Change[]) : Promise.all(each);
-    const end = async (proofs: Proofs): Promise<void> => {
-      if (proofs.length === 0) outcome.resolve();
-      for (const [at, { writeId }] of (await changes).entries()) {
-        const [entry, proof] = [entries.peek(writeId ?? 0), proofs[at]];
-        if (entry !== undefined && proof !== undefined) entry.proof = proof;
-        entries.drop(proof === undefined ? writeId : replaced[at]);
-      }
-      outcome.resolve();
-    };
-    return { changes, end };
-  }
-
-  async #lookUp(key: string, onWriteId: (writeId: number) => void): Promise<Entry | undefined> {
+  async #lookUp(
+    key: string,
+    likelyTags: readonly string[],
+    onFound: (found: Found) => void,
+  ): Promise<Entry | undefined> {
     if (!this.#isOpen) await this.#open();
-    const counters = this.#counters;
-    const layout = this.#layout;
-    const { count } = counters;
+    const [lease, layout] = [this.#lease, this.#layout];
+    const { count } = this.#counters;
     // A key's tags seldom change, so reading the last known ones usually saves a round trip.
     const known = this.entries.latest(key);
     const wasStored = typeof known?.proof === 'string';
-    const tags = known?.tags ?? noTags;
-    const ofKey = this.#lease?.witness([layout.head, layout.ofKey(key, count)]);
-    let witness = ofKey;
-    const readVersions = (of: readonly string[]) => {
-      witness = this.#lease?.witness(
-        of.map((tag) => layout.ofTag(tag, count)),
-        ofKey,
+    const ofKey = lease?.baseline([layout.head, layout.ofKey(key, count)]);
+    let baseline = ofKey;
+    const read = (tags: readonly string[]): Promise<Found> => {
+      baseline = lease?.extend(
+        ofKey!,
+        tags.map((tag) => layout.ofTag(tag, count)),
       );
-      return counters.versionsOf(of, count);
+      return this.#keyCounters().read(key, tags, count);
     };
-    const reads = [counters.readKey(key, count), readVersions(tags)] as const;
-    let [[writeId, leftMs = Number.POSITIVE_INFINITY], versions] = await Promise.all(reads);
-    const latestMs = this.#core.clock.wallMs() + leftMs;
-    onWriteId(writeId);
+    let found = await read(known?.tags ?? likelyTags);
+    const { writeId } = found;
+    const latestMs = this.#core.clock.wallMs() + found.leftMs;
+    onFound(found);
     if (wasStored && writeId !== known!.writeId) this.entries.drop(known!.writeId);
     // A negative write id is that of a load.
     const entry =
@@ -267,15 +208,15 @@ export class CacheState {
     // The writer's clock may be ahead. A load's write id has a lifetime of its own.
     if (writeId > 0 && latestMs < entry.expiresAtMs) entry.expiresAtMs = latestMs;
     if (this.#core.clock.wallMs() >= entry.expiresAtMs) return undefined;
-    if (!isSame(entry.tags, tags)) versions = await readVersions(entry.tags);
+    if (!isSame(entry.tags, found.tags)) found = await read(entry.tags);
     const proof = typeof entry.proof === 'string' ? entry.proof : await proofOf(entry);
-    if (proof !== `${counters.era} ${versions}`) return undefined;
-    if (witness !== undefined && entry.key === key) this.entries.confirm(entry, witness);
+    if (proof === undefined || proof !== found.proof) return undefined;
+    if (baseline !== undefined && entry.key === key) this.entries.confirm(entry, baseline);
     return entry;
   }
 
   /** @returns the value's write id, or 0 if it cannot be cached */
-  #keep(about: Described, value: Uint8Array, proof: Entry['proof'], given?: number): number {
+  #keep(about: Described, value: Uint8Array, proof: Entry['proof']): number {
     const { tags, expiresAtMs } = about;
     if (expiresAtMs <= this.#core.clock.wallMs()) return 0;
     // Processes of 0.8 know no twins.
@@ -291,15 +232,15 @@ export class CacheState {
       warnOnce(text, this.#core.logger);
       return 0;
     }
-    const writeId = given ?? this.peers.newWriteId();
+    const writeId = this.peers.newWriteId();
     this.entries.add({
       writeId,
       key: ownText(key),
-      tags: tags.map(ownText),
+      tags: tags.length === 0 ? noTags : tags.map(ownText),
       expiresAtMs,
       value,
       proof,
-      witness: undefined,
+      baseline: undefined,
     });
     return writeId;
   }
@@ -330,15 +271,4 @@ export class CacheState {
   }
 }
 
-/** Made apart from the part's items, so that a write that stays queued does not keep their values. */
-function endOnce(held: Held | Promise<Held>, ended: Promise<void>[], at: number): Part['onEnd'] {
-  return (proofs) => {
-    ended[at] ??= held instanceof Promise ? held.then(({ end }) => end(proofs)) : held.end(proofs);
-  };
-}
-
 const isLasting = (error: unknown): boolean => !isTransient(error);
-
-function isSame(some: readonly string[], others: readonly string[]): boolean {
-  return some.length === others.length && some.every((each, at) => each === others[at]);
-}

@@ -8,6 +8,7 @@ import type { Core } from '../runtime/core.ts';
 import { Executor } from '../runtime/executor.ts';
 import { callBytes } from '../runtime/pending-bytes.ts';
 
+/** A call counts once for each of its keys and tags. The last one may exceed the limit. */
 const inFlightMax = 256;
 /** A window takes at most about one part in this many of `pendingBytesMax`. */
 const allowanceParts = 16;
@@ -18,6 +19,8 @@ const noBlobs: readonly Uint8Array[] = [];
 export class CallWindow {
   /** For a rare call that has limits of its own. It too must stay out of the store's batches. */
   readonly executor: Executor;
+  /** The size of the calls that have not been sent. */
+  waiting = 0;
   #free: number;
   /** A queue of two stacks: `#older` is reversed. */
   #newer: (() => void)[] = [];
@@ -29,33 +32,36 @@ export class CallWindow {
     this.#free = Math.min(inFlightMax, affordable);
   }
 
-  get waiting(): number {
-    return this.#newer.length + this.#older.length;
-  }
-
   run<Args, Result>(
     rule: Rule<Args, Result>,
     args: NoInfer<Args>,
     blobs = noBlobs,
+    size = 1,
   ): Promise<Reply<Result>> {
     return new Promise((resolve, reject) => {
-      const send = (): void =>
+      this.waiting += size;
+      this.#newer.push(() => {
+        this.waiting -= size;
+        this.#free -= size;
         this.executor.send(rule, args, noTimeout, blobs, {
-          resolve: (reply) => resolve(this.#ended(reply)),
-          reject: (error) => reject(this.#ended(error)),
+          resolve: (reply) => resolve(this.#ended(size, reply)),
+          reject: (error) => reject(this.#ended(size, error)),
         });
-      if (this.#free === 0) return void this.#newer.push(send);
-      this.#free--;
-      send();
+      });
+      this.#sendNext();
     });
   }
 
-  #ended<Outcome>(outcome: Outcome): Outcome {
-    if (this.#older.length === 0 && this.#newer.length > 0)
-      [this.#older, this.#newer] = [this.#newer.reverse(), []];
-    const next = this.#older.pop();
-    if (next === undefined) this.#free++;
-    else next();
+  #ended<Outcome>(size: number, outcome: Outcome): Outcome {
+    this.#free += size;
+    this.#sendNext();
     return outcome;
+  }
+
+  #sendNext(): void {
+    while (this.#free > 0 && this.waiting > 0) {
+      if (this.#older.length === 0) [this.#older, this.#newer] = [this.#newer.reverse(), []];
+      this.#older.pop()!();
+    }
   }
 }

@@ -4,13 +4,13 @@
  * proof is: the era, the head's revision and the counters of its tags.
  *
  * Only freeing lets a tag's counter repeat a value, and it rewrites the head in the same command. So the
- * head must be read after the tags. A key's counter repeats no value but 0.
+ * head must be read after the tags, or with them. The keys' counters are in `key-counters.ts`.
  */
-import { wireDuration } from '../../base/check-number.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
-import { dropCacheKeys, getCacheKey, setCacheKey } from '../../primitives/cache-keys.ts';
+import { dropCacheKeys, setCacheKey } from '../../primitives/cache-keys.ts';
+import { type CacheVersions, countersIn } from '../../primitives/cache-rules.ts';
 import { freeCounters, freedPerCall, getCounter, setCounter } from '../../primitives/counter.ts';
 import { getKey, putKey, write } from '../../primitives/keys.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
@@ -20,7 +20,7 @@ import { writePastQuota } from '../local/past-quota.ts';
 import type { Core } from '../runtime/core.ts';
 import { jsonBytes } from '../values/formats.ts';
 import type { CallWindow } from './call-window.ts';
-import { countersRange, type Layout } from './layout.ts';
+import type { Layout } from './layout.ts';
 import { partsOf } from './parts.ts';
 
 export interface Windows {
@@ -28,22 +28,7 @@ export interface Windows {
   readonly writes: CallWindow;
 }
 
-interface Head {
-  readonly revision: number;
-  /** Undefined if the head is missing or unreadable. */
-  readonly count: number | undefined;
-}
-
-export interface KeyWrite {
-  readonly key: string;
-  readonly writeId: number;
-  /** When its counter may be freed. Default: never. */
-  readonly ttlMs?: number | undefined;
-  /** Keys to delete with it. Ignored, like `expected`, while keys share counters. */
-  readonly aliases?: readonly string[] | undefined;
-  /** The write id that the key must have. */
-  readonly expected?: number;
-}
+type Head = CacheVersions['head'];
 
 const listedPerPage = 4_000;
 /** Leaves most of the window to the application's writes. */
@@ -55,7 +40,7 @@ export class Counters {
   readonly #core: Core;
   readonly #layout: Layout;
   readonly #windows: Windows;
-  #head: Head = { revision: 0, count: undefined };
+  #head: Head = [0, 0];
   #unsentRead: Promise<Head> | undefined;
   /** The reads of tags that precede `#unsentRead`. */
   readonly #unsentTags = new Map<string, Promise<number>>();
@@ -85,7 +70,7 @@ export class Counters {
 
   /** Creates the cache, unless it is known to exist. */
   async create(): Promise<void> {
-    if (this.#head.revision > 0) return;
+    if (this.#head[0] > 0) return;
     const key = this.#layout.head;
     const args = { changes: { puts: [key] }, unchanged: [{ key, revision: 0 }] };
     await this.#windows.writes.run(write, args, [this.#headValue()]).catch((error: unknown) => {
@@ -99,9 +84,11 @@ export class Counters {
     return (await this.#windows.reads.run(getCounter, counter)).value;
   }
 
-  async readKey(key: string, count: number): Promise<readonly [writeId: number, leftMs?: number]> {
-    if (!this.arePerKey) return [await this.read(this.#layout.ofKey(key, count))];
-    return (await this.#windows.reads.run(getCacheKey, this.#layout.addressOf(key, count))).value;
+  /** Notes the head that a response has shown, and returns whether it has `count` counters. */
+  learn(head: Head, count: number): boolean {
+    this.#head = head;
+    this.count = head[1] || this.count;
+    return head[1] === count;
   }
 
   /** The proof for these tags without its era. Undefined if the cache does not have `count` counters. */
@@ -110,7 +97,7 @@ export class Counters {
       this.#unsentTags.getOrInsertComputed(this.#layout.ofTag(tag, count), (at) => this.read(at)),
     );
     const [head, ...writeIds] = await Promise.all([this.#readHead(), ...ofTags]);
-    return head.count === count ? `${head.revision} ${writeIds.join()}` : undefined;
+    return head[1] === count ? `${head[0]} ${writeIds.join()}` : undefined;
   }
 
   /** @returns false if the store is full */
@@ -122,23 +109,6 @@ export class Counters {
       if (hasCode(error, 'no-space')) return false;
       throw error;
     }
-  }
-
-  /** @returns `stale` if the store is full, and has kept the old write id */
-  async writeKey(change: KeyWrite, count: number): Promise<'done' | 'changed' | 'full' | 'stale'> {
-    const { key, writeId, ttlMs, aliases = [], expected = null } = change;
-    const layout = this.#layout;
-    if (!this.arePerKey) {
-      const slot = layout.ofKey(key, count);
-      if (await this.write(slot, writeId)) return 'done';
-      return (await this.read(slot)) === 0 ? 'full' : 'stale';
-    }
-    this.#sweepOnce();
-    const [slot, id] = layout.addressOf(key, count);
-    const others = aliases.map((alias) => layout.addressOf(alias, count));
-    const keptMs = ttlMs === undefined ? 0 : wireDuration(Math.max(1, ttlMs));
-    const args = [slot, id, writeId, keptMs, count, expected, others] as const;
-    return (await this.#windows.writes.run(setCacheKey, args)).value;
   }
 
   /** Invalidates every value, also in a full store. */
@@ -167,7 +137,7 @@ export class Counters {
   }
 
   /** Frees the counters that keys shared below the level. A mark spares those that clients of 0.8 write later. */
-  #sweepOnce(): void {
+  sweepOnce(): void {
     if (this.#hasSwept) return;
     this.#hasSwept = true;
     const { counterPrefix } = this.#layout;
@@ -207,16 +177,9 @@ export class Counters {
       this.#unsentRead = undefined;
       this.#unsentTags.clear();
       const { value, blobs } = await this.#windows.reads.run(getKey, this.#layout.head);
-      const revision = value?.[0] ?? 0;
-      if (revision !== this.#head.revision) this.#head = { revision, count: countIn(blobs[0]) };
-      this.count = this.#head.count ?? this.count;
+      this.learn([value?.[0] ?? 0, countersIn(blobs[0])], this.count);
       return this.#head;
     });
     return this.#unsentRead;
   }
-}
-
-function countIn(head: Uint8Array = new Uint8Array()): number | undefined {
-  const count = Number(/"counters":(\d+)/.exec(latin1(head))?.[1]);
-  return count >= countersRange.min && count <= countersRange.max ? count : undefined;
 }

@@ -1,7 +1,7 @@
 /** The values that this process has written or fetched, within `bytesMax`. Having one does not make it current. */
 import type { Clock } from '../../ports/clock.ts';
 import { type Expiring, ExpiryHeap } from './expiry-heap.ts';
-import type { Witness } from './read-lease.ts';
+import type { Baseline } from './read-lease.ts';
 
 export interface Entry {
   readonly writeId: number;
@@ -13,7 +13,7 @@ export interface Entry {
   /** The versions that it is valid for. Until its `set()` has succeeded, a promise that resolves when that ends. */
   proof: string | Promise<unknown>;
   /** From before the last read that found it current. */
-  witness?: Witness | undefined;
+  baseline?: Baseline | undefined;
 }
 
 /** Undefined if the entry's `set()` fails. */
@@ -70,8 +70,8 @@ export class Entries {
   }
 
   /** Notes that a read has found the entry current. */
-  confirm(entry: Entry, witness: Witness): void {
-    entry.witness = witness;
+  confirm(entry: Entry, baseline: Baseline): void {
+    entry.baseline = baseline;
     if (this.peek(entry.writeId) === entry) this.#byKey.set(entry.key, entry);
   }
 

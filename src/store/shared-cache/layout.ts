@@ -2,10 +2,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { textHash, wideTextHash } from '../../base/text-hash.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { cacheHeadPrefix, counterPrefix, internalMark } from '../../primitives/record-keys.ts';
+import { addressOf, headOf, slotKey, tagKey } from '../../primitives/cache-rows.ts';
+import { counterPrefix, internalMark } from '../../primitives/record-keys.ts';
 import { wireName } from '../backends/key-layout.ts';
 
-export const countersRange = { min: 8, default: 2 ** 18, max: 2 ** 24 } as const;
 /** Leaves space for suffixes within the limit of a channel's name. */
 const nameLengthMax = 256;
 
@@ -31,24 +31,26 @@ export class Layout {
       const text = `a shared cache's name has ${name.length} characters, but the limit is ${nameLengthMax}`;
       throw new QuorateError('invalid-name', text, { details: { name } });
     }
-    this.head = cacheHeadPrefix + this.channel;
     this.counterPrefix = counterPrefix + this.channel;
+    this.head = headOf(this.counterPrefix);
   }
 
   /** The key's slot. Below the level of 0.9, the keys of a slot share one counter. */
   ofKey(key: string, counters: number): ByteString {
-    return `${this.counterPrefix}k${(textHash(plainKey(key)) % (counters - tagCounters(counters))).toString(36)}`;
-  }
-
-  /** Names the key's own counter. */
-  addressOf(key: string, counters: number): readonly [slot: ByteString, id: string] {
-    return [this.ofKey(key, counters), wideTextHash(key)];
+    return slotKey(this.counterPrefix, slotOfKey(key, counters));
   }
 
   ofTag(tag: string, counters: number): ByteString {
-    return `${this.counterPrefix}t${(textHash(tag) % tagCounters(counters)).toString(36)}`;
+    return tagKey(this.counterPrefix, slotOfTag(tag, counters));
   }
 }
+
+export const addressOfKey = (key: string, counters: number): number =>
+  addressOf(slotOfKey(key, counters), wideTextHash(key));
+export const slotOfTag = (tag: string, counters: number): number =>
+  textHash(tag) % tagCounters(counters);
+const slotOfKey = (key: string, counters: number): number =>
+  textHash(plainKey(key)) % (counters - tagCounters(counters));
 
 /** Tags have their own, or setting one key could invalidate a whole tag. */
 const tagCounters = (counters: number): number => counters >> 3;

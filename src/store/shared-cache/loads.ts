@@ -1,13 +1,10 @@
 /**
- * The loads of `getOrSet()`. Each begins with a **ticket**: what its key's counter holds, and the proof for its tags.
- * Any write changes one of them for good. So a caller joins a load that has the ticket that it has just
- * read, and the value replaces only the ticket's write id.
+ * The loads of `getOrSet()`. Each begins with a **ticket** (`key-counters.ts`), which tells whether the key or
+ * its tags have been written since. A caller joins a load only if its own read shows no such write, and the
+ * store takes the value only then.
  *
- * A counter can return to 0, so an absent key first gets a negative write id. Loads in all processes share it:
- * with one each, they could cancel each other for ever.
- *
- * A full store refuses that write id, so a delete leaves no trace, and no running load is known to be current.
- * Callers then share a **queued** load, which begins after their calls.
+ * In a full store, a write of any key ends all tickets, or none are issued. Callers that cannot join then share a
+ * **queued** load, which begins after their calls.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
@@ -15,24 +12,17 @@ import { waitAtMost } from '../../ports/sleep.ts';
 import { aborted, Deadline, storeClosed } from '../backends/calls/deadline.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
-import type { Counters, Windows } from './counters.ts';
-import type { Entries, Entry } from './entries.ts';
-import { pendingWritesMin, ttlOf } from './writes.ts';
+import type { Windows } from './counters.ts';
+import type { Found, KeyCounters, Ticket } from './key-counters.ts';
+import type { Values } from './write-part.ts';
+import { pendingWritesMin } from './writes.ts';
 
 export interface LoadsInit {
   readonly core: Core;
-  readonly counters: Counters;
   readonly windows: Windows;
-  readonly entries: Entries;
+  readonly values: Values;
   readonly waitMs: number;
-  newWriteId(): number;
-  /** @returns the write id, or 0 if the value cannot be cached */
-  keep(
-    about: Pick<Entry, 'key' | 'tags' | 'expiresAtMs'>,
-    value: Uint8Array,
-    proof: Entry['proof'],
-    writeId?: number,
-  ): number;
+  keyCounters(): KeyCounters;
   report(error: unknown): void;
 }
 
@@ -43,23 +33,15 @@ export interface Call<Value> {
   readonly tags: readonly string[];
   readonly ttlMs: number;
   readonly signal: AbortSignal | undefined;
-  read(
-    decode: Call<Value>['decode'],
-    onWriteId?: (writeId: number) => void,
-  ): Promise<Value | undefined>;
+  read(decode: Call<Value>['decode'], onFound?: (found: Found) => void): Promise<Value | undefined>;
   /** Never fails. Undefined if the bytes don't match the caller's format. */
   decode(bytes: Uint8Array): Value | undefined | Promise<Value | undefined>;
   load(context: { readonly signal: AbortSignal }): Promise<Loaded>;
 }
 
-interface Found<Value> {
+interface Outcome<Value> {
   readonly hit?: Value;
   readonly loaded?: Loaded;
-}
-
-interface Ticket {
-  readonly writeId: number;
-  readonly proof: string;
 }
 
 interface Caller {
@@ -91,8 +73,6 @@ interface Load {
 /** In a full store, a load is queued behind this many. With two, a lone further call need not wait. */
 const unsharedMax = 2;
 const patienceMsMin = 5_000;
-/** For a load whose process crashes. Afterwards, the counter is among the first to be freed. */
-const claimMs = 600_000;
 
 export class Loads {
   readonly #init: LoadsInit;
@@ -100,15 +80,14 @@ export class Loads {
   readonly #running = new Map<string, Load>();
   /** The loads that callers wait for. */
   readonly #byKey = new Map<string, Set<Load>>();
-  readonly #claims = new Map<string, Promise<unknown>>();
   #starts = 0;
 
   constructor(init: LoadsInit) {
     this.#init = init;
   }
 
-  async getOrLoad<Value>(call: Call<Value>): Promise<Found<Value>> {
-    const { core, entries } = this.#init;
+  async getOrLoad<Value>(call: Call<Value>): Promise<Outcome<Value>> {
+    const { core, values } = this.#init;
     const name = JSON.stringify([call.key, ...call.tags.toSorted()]);
     const number = ++this.#starts;
     const earlier = this.#running.get(name);
@@ -118,16 +97,18 @@ export class Loads {
       return call.decode(bytes);
     };
     try {
-      let seen: number | undefined;
-      let hit = await deadline.for(call.read(decode, (writeId) => (seen = writeId)));
+      let found: Found | undefined;
+      let hit = await deadline.for(call.read(decode, (each) => (found = each)));
       if (hit !== undefined) return { hit };
-      const claimed =
-        seen === undefined
-          ? undefined
-          : await deadline.for(this.#briefly(this.#ticket(call, seen)));
-      const ticket = claimed === 'refused' ? undefined : claimed;
+      // A read that ends later may follow the loader's start, so it gives no ticket.
+      const seen = found;
+      let issued = seen && this.#ticket(call, seen);
+      if (issued instanceof Promise) issued = await deadline.for(this.#briefly(issued));
+      const ticket = issued === 'refused' ? undefined : issued;
+      const isFull = issued === 'refused' || ticket?.isFull === true;
       // Another load may have ended meanwhile.
-      if (ticket && (ticket.writeId > 0 ? ticket.writeId !== seen : entries.peek(ticket.writeId)))
+      const id = ticket?.writeId ?? 0;
+      if (id > 0 ? id !== seen!.writeId : values.entries.peek(id))
         hit = await deadline.for(call.read(decode));
       if (hit !== undefined) return { hit };
       const own = ownLoads();
@@ -137,11 +118,11 @@ export class Loads {
         core.clock.monotonicMs() < load.overdueAtMs &&
         !waitsForAny(load, own) &&
         (load.state === 'queued'
-          ? claimed === 'refused'
-          : load.number > number || isSame(load.ticket, ticket));
+          ? isFull
+          : load.number > number ||
+            (ticket !== undefined && load.ticket?.holdsAt(ticket) === true));
       const load =
-        [this.#running.get(name), earlier].find(mayJoin) ??
-        this.#start(name, call, ticket, claimed === 'refused');
+        [this.#running.get(name), earlier].find(mayJoin) ?? this.#start(name, call, ticket, isFull);
       for (const { awaited } of own) awaited.add(load);
       return await this.#wait(load, call, number).finally(() => {
         for (const { awaited } of own) awaited.delete(load);
@@ -165,39 +146,10 @@ export class Loads {
     }
   }
 
-  async #ticket(
-    { key, tags }: Call<unknown>,
-    seen: number,
-  ): Promise<Ticket | 'refused' | undefined> {
-    const { counters, windows } = this.#init;
-    const isUsable = (writeId: number): boolean =>
-      counters.arePerKey ? writeId !== 0 : writeId < 0;
+  #ticket({ key, tags }: Call<unknown>, seen: Found) {
+    const { keyCounters, windows } = this.#init;
     if (windows.writes.waiting >= pendingWritesMin) return undefined;
-    if (!isUsable(seen)) await this.#claims.getOrInsertComputed(key, () => this.#claim(key));
-    const { count } = counters;
-    const [[writeId], proof] = await Promise.all([
-      counters.readKey(key, count),
-      this.#proof(tags, count),
-    ]);
-    if (!isUsable(writeId)) return 'refused';
-    return proof === undefined ? undefined : { writeId, proof };
-  }
-
-  async #claim(key: string): Promise<void> {
-    const { counters, newWriteId } = this.#init;
-    try {
-      await counters.create();
-      const change = { key, writeId: -newWriteId(), ttlMs: claimMs, expected: 0 };
-      await counters.writeKey(change, counters.count);
-    } finally {
-      this.#claims.delete(key);
-    }
-  }
-
-  async #proof(tags: readonly string[], count: number): Promise<string | undefined> {
-    const { counters } = this.#init;
-    const versions = await counters.versionsOf(tags, count);
-    return versions && `${counters.era} ${versions}`;
+    return keyCounters().ticket(key, tags, seen);
   }
 
   #start(name: string, call: Call<unknown>, ticket: Ticket | undefined, mayQueue: boolean): Load {
@@ -271,8 +223,8 @@ export class Loads {
     return whole?.value;
   }
 
-  #wait<Value>(load: Load, call: Call<Value>, number: number): Promise<Found<Value>> {
-    const { promise, resolve, reject } = Promise.withResolvers<Found<Value>>();
+  #wait<Value>(load: Load, call: Call<Value>, number: number): Promise<Outcome<Value>> {
+    const { promise, resolve, reject } = Promise.withResolvers<Outcome<Value>>();
     const { signal } = call;
     const leave = (error?: unknown): void => {
       if (!load.callers.delete(caller) || load.callers.size > 0) return;
@@ -305,36 +257,18 @@ export class Loads {
     load.detached.resolve();
   }
 
-  async #store(call: Call<unknown>, { writeId: expected, proof }: Ticket, value: Loaded) {
-    const { core, counters, entries, keep } = this.#init;
-    const { key, tags, ttlMs } = call;
-    const { count, arePerKey } = counters;
-    if (value === undefined) {
-      // Otherwise misses of keys that don't exist would displace values. Other loads can still use the write id.
-      if (arePerKey && expected < 0)
-        await counters.writeKey({ key, writeId: expected, ttlMs: 1, expected }, count);
-      return;
-    }
+  async #store({ key, tags, ttlMs }: Call<unknown>, ticket: Ticket, value: Loaded): Promise<void> {
+    const { core, values } = this.#init;
     const about = { key, tags, expiresAtMs: core.clock.wallMs() + ttlMs };
-    // An invalid value would take the place of a later load's.
-    if ((await this.#proof(tags, count)) !== proof) return;
-    if (!arePerKey) {
-      // A shared counter has no conditional write, so each process keeps its own load under the ticket's write id.
-      if (expected > 0) return;
-      entries.drop(expected);
-      return void keep(about, value, proof, expected);
-    }
     const outcome = Promise.withResolvers<void>();
-    const writeId = keep(about, value, outcome.promise);
-    if (writeId === 0) return;
+    const writeId = value === undefined ? 0 : values.keep(about, value, outcome.promise);
     let isStored = false;
     try {
-      const change = { key, writeId, ttlMs: ttlOf(ttlMs, 0), expected };
-      isStored = (await counters.writeKey(change, count)) === 'done';
+      isStored = await ticket.store(about, writeId);
     } finally {
-      const entry = entries.peek(writeId);
-      if (isStored && entry !== undefined) entry.proof = proof;
-      entries.drop(isStored ? expected : writeId);
+      const entry = values.entries.peek(writeId);
+      if (isStored && entry !== undefined) entry.proof = ticket.proof;
+      values.entries.drop(isStored ? ticket.writeId : writeId);
       outcome.resolve();
     }
   }
@@ -358,8 +292,4 @@ function waitsForAny(load: Load, others: readonly Load[]): boolean {
   const reached = new Set([load]);
   for (const { awaited } of reached) for (const each of awaited) reached.add(each);
   return others.some((each) => reached.has(each));
-}
-
-function isSame(one: Ticket | undefined, other: Ticket | undefined): boolean {
-  return one !== undefined && one.writeId === other?.writeId && one.proof === other.proof;
 }

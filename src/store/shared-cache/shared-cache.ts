@@ -4,6 +4,7 @@ import { checkInteger, checkNumber, durationMsMax } from '../../base/check-numbe
 import { QuorateError } from '../../base/errors.ts';
 import { type NamesOf, readNumber, readOptions } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
+import { countersRange } from '../../primitives/cache-rules.ts';
 import { aborted } from '../backends/calls/deadline.ts';
 import type { Invalidation } from '../local/cache.ts';
 import type { Core } from '../runtime/core.ts';
@@ -16,8 +17,8 @@ import {
   type FormatLike,
   formatOf,
 } from '../values/formats.ts';
-import { type CacheState, deletion } from './cache-state.ts';
-import { countersRange } from './layout.ts';
+import { type CacheState, deletion, noTags } from './cache-state.ts';
+import type { Found } from './key-counters.ts';
 import { openCache } from './open-caches.ts';
 
 /** Options of `sharedCache()`. */
@@ -175,7 +176,7 @@ export class SharedCache<Value, Given = Value> {
     if (hit !== undefined) return this.#counted(hit);
     const found = await this.#state.loads.getOrLoad({
       ...{ key, signal, ...lifetime },
-      read: (decode, onWriteId) => this.#read(key, decode, onWriteId),
+      read: (decode, onFound) => this.#read(key, decode, lifetime.tags, onFound),
       decode: this.#decode,
       load: async (context) => {
         const value = await load(context);
@@ -286,9 +287,10 @@ export class SharedCache<Value, Given = Value> {
   async #read(
     key: string,
     decode = this.#decode,
-    onWriteId?: (writeId: number) => void,
+    tags?: readonly string[],
+    onFound?: (found: Found) => void,
   ): Promise<Value | undefined> {
-    return (await this.#state.read([key], decode, onWriteId))[0];
+    return (await this.#state.read([key], decode, tags, onFound))[0];
   }
 
   #counted<Found>(value: Found): Found {
@@ -335,7 +337,8 @@ function checkKey(key: unknown): void {
 
 function lifetimeOf({ ttlMs = durationMsMax, tags }: SharedCacheLoadOptions) {
   checkNumber('ttlMs', ttlMs, { min: Number.NEGATIVE_INFINITY });
-  return { ttlMs: Math.min(ttlMs, durationMsMax), tags: [...new Set(textsOf('tags', tags))] };
+  const own = tags === undefined ? noTags : [...new Set(textsOf('tags', tags))];
+  return { ttlMs: Math.min(ttlMs, durationMsMax), tags: own };
 }
 
 function listOf<Item>(name: string, given: readonly Item[]): readonly Item[] {

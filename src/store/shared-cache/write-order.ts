@@ -9,6 +9,7 @@
  *
  * A value is valid while its tags' counters are what its set has read. If the first read saw the
  * invalidation, `a` would survive it. If the second one missed it, `b` would be invalid from the start.
+ * From level 0.10 on, a set's command reads the tags itself, but an invalidation still leaves sooner than a set.
  */
 import { endOfTurn } from '../../ports/sleep.ts';
 import type { Core } from '../runtime/core.ts';

@@ -3,16 +3,17 @@
  * may have left the old value in place, the cache is cleared instead, as often as it takes.
  */
 
-import { durationMsMax } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import { Deadline, type Limits } from '../backends/calls/deadline.ts';
-import { hasCode, withOutcome } from '../backends/calls/failures.ts';
+import { hasCode, throwAsApplied, withOutcome } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Counters } from './counters.ts';
+import type { KeyCounters } from './key-counters.ts';
 import type { Layout } from './layout.ts';
 import { partSize, partsOf } from './parts.ts';
 import { WriteOrder } from './write-order.ts';
+import { type Item, isEncoded, type Values, WritePart } from './write-part.ts';
 
 /** The limit of pending writes, unless `pendingBytesMax` affords more. */
 export const pendingWritesMin = 10_000;
@@ -26,33 +27,22 @@ const lastingFailures = ['access-denied', 'native-store-required', 'closing'] as
 const isLasting = (error: unknown): boolean => lastingFailures.some((code) => hasCode(error, code));
 const ignore = (): void => {};
 
-export interface Change {
-  readonly key: string;
-  readonly aliases?: readonly string[] | undefined;
-  readonly tags: readonly string[];
-  readonly expiresAtMs: number;
-  /** 0 deletes the key, and undefined writes nothing. */
-  readonly writeId: number | undefined;
-  /** A read that must end first. It neither rejects nor takes long, so the change can join a group. */
-  readonly earlier?: Promise<unknown> | undefined;
-}
-
-/** Up to `partSize` changes of one call. */
-export interface Part {
-  readonly changes: Change[] | Promise<Change[]>;
-  /** The number of its changes and their tags. */
-  readonly size: number;
-  onEnd(proofs: Proofs): void;
-}
-
-/** Undefined for a value that was not stored. */
-export type Proofs = readonly (string | undefined)[];
-
-/** The changes of consecutive calls, which leave together. */
+/** The parts of consecutive calls, which leave together. */
 interface Group {
-  readonly changes: Change[];
-  readonly proofs: Promise<Proofs>;
+  readonly parts: WritePart[];
+  length: number;
+  readonly outcome: Promise<void>;
 }
+
+/** A call of one part. Further calls can add to that part, and share its timer and outcome. */
+interface OpenCall extends Limits {
+  /** When it began, in whole milliseconds. */
+  readonly atMs: number;
+  readonly part: WritePart;
+  readonly outcome: Promise<void>;
+}
+
+type Weighted = Pick<WritePart, 'weight'>;
 
 interface Write<Result> {
   /** What must end before it is sent. Later writes wait too. */
@@ -65,6 +55,8 @@ export interface WritesInit {
   readonly name: string;
   readonly layout: Layout;
   readonly counters: Counters;
+  readonly values: Values;
+  keyCounters(): KeyCounters;
   open(): Promise<void>;
 }
 
@@ -75,6 +67,8 @@ export class Writes {
   readonly #order: WriteOrder;
   /** The latest write, if further changes can still join it. */
   #unsentGroup: Group | undefined;
+  /** The latest call of `#unsentGroup`. */
+  #openCall: OpenCall | undefined;
   #changesInFlight = 0;
   #onChangesEnded: () => void = ignore;
   /** The clear that callers can still join. */
@@ -91,11 +85,24 @@ export class Writes {
     this.#pendingMax = Math.max(pendingWritesMin, affordable);
   }
 
-  /** The parts take their places among the writes at once, and `limits` applies to each. */
-  set(parts: readonly Part[], limits: Limits): Promise<void> {
-    return this.#enqueue(limits, () =>
-      parts.map((part) => this.#counted(part.size, this.#join(part.changes).then(part.onEnd))),
-    );
+  /** The call's parts take their places among the writes at once, and `limits` applies to each. */
+  set(items: readonly Item[], limits: Limits): Promise<void> {
+    const { signal, timeoutMs } = limits;
+    const atMs = Math.floor(this.#init.core.clock.monotonicMs());
+    const open = this.#openCall;
+    const isAlike = open?.atMs === atMs && open.timeoutMs === timeoutMs && open.signal === signal;
+    if (isAlike && !signal?.aborted && this.#mayJoin(items) && this.#pending < this.#pendingMax) {
+      this.#count(open.part, sizeOf(items));
+      this.#unsentGroup!.length += items.length;
+      open.part.add(items);
+      return open.outcome;
+    }
+    const parts: WritePart[] = [];
+    const outcome = this.#setApart(items, limits, parts);
+    const part = parts[0];
+    const isOpen = parts.length === 1 && this.#unsentGroup !== undefined;
+    this.#openCall = isOpen ? { signal, timeoutMs, atMs, part: part!, outcome } : undefined;
+    return outcome;
   }
 
   invalidate(tags: readonly string[], writeId: number, limits: Limits): Promise<void> {
@@ -111,72 +118,89 @@ export class Writes {
         if (versions === undefined || areWritten.includes(false)) await this.#clearSoon();
       };
       previous = this.#invalidate(write, previous);
-      return this.#counted(part.length, previous);
+      return this.#counted({ weight: 0 }, part.length, previous);
     };
     return this.#enqueue(limits, () => partsOf(tags, partSize).map(start));
   }
 
   clear(limits: Limits): Promise<void> {
     const write = () => this.#init.counters.rewriteHead();
-    return this.#enqueue(limits, () => [this.#counted(1, this.#invalidate(write))]);
+    return this.#enqueue(limits, () => [this.#counted({ weight: 0 }, 1, this.#invalidate(write))]);
   }
 
-  /** Changes that are still being encoded go alone, so that they hold up no earlier call. */
-  #join(changes: Part['changes']): Promise<Proofs> {
-    if (!Array.isArray(changes)) return this.#set(changes);
-    let group = this.#unsentGroup;
-    if (group === undefined || group.changes.length + changes.length > partSize) {
-      const joined: Change[] = [];
-      group = this.#unsentGroup = { changes: joined, proofs: this.#set(joined) };
+  /** @param parts gets the call's parts at once, unless it is rejected */
+  async #setApart(items: readonly Item[], limits: Limits, parts: WritePart[]): Promise<void> {
+    const { core, values } = this.#init;
+    const start = (some: readonly Item[]): Promise<unknown> => {
+      const part = new WritePart(values);
+      if (parts.length > 0) part.addAfter(parts.at(-1)!, core.clock, some);
+      else part.add(some);
+      parts.push(part);
+      return this.#counted(part, sizeOf(some), this.#place(part, some));
+    };
+    try {
+      await this.#enqueue(limits, () => partsOf(items, partSize).map(start));
+    } finally {
+      // A write that stays queued then only removes the old values.
+      for (const part of parts) part.end([]);
     }
-    const end = group.changes.push(...changes);
-    return group.proofs.then((proofs) => proofs.slice(end - changes.length, end));
+    await Promise.all(parts.flatMap(({ encodings }) => encodings)).catch(throwAsApplied);
   }
 
-  #set(given: Part['changes']): Promise<Proofs> {
-    let changes: readonly Change[];
+  #mayJoin(items: readonly Item[]): boolean {
+    const group = this.#unsentGroup;
+    return group !== undefined && group.length + items.length <= partSize && items.every(isEncoded);
+  }
+
+  /** A part that is not ready goes alone, so that it holds up no earlier call. */
+  #place(part: WritePart, items: readonly Item[]): Promise<void> {
+    if (part.isLate || !items.every(isEncoded)) return this.#set([part]);
+    if (!this.#mayJoin(items)) {
+      const parts: WritePart[] = [];
+      this.#unsentGroup = { parts, length: 0, outcome: this.#set(parts) };
+    }
+    const group = this.#unsentGroup!;
+    group.parts.push(part);
+    group.length += items.length;
+    return group.outcome;
+  }
+
+  #set(parts: readonly WritePart[]): Promise<void> {
     const close = (): void => {
-      if (this.#unsentGroup?.changes === given) this.#unsentGroup = undefined;
+      if (this.#unsentGroup?.parts === parts) this.#closeGroup();
     };
     const prepare = async (): Promise<void> => {
-      changes = await given;
+      await parts[0]!.ready();
       while (this.#changesInFlight > partSize)
         await new Promise<void>((resolve) => (this.#onChangesEnded = resolve));
       // Further changes can join meanwhile.
       await this.#order.invalidations;
       close();
-      for (const { earlier } of changes) if (earlier !== undefined) await earlier;
+      for (const { changes } of parts)
+        for (const { earlier } of changes) if (earlier !== undefined) await earlier;
     };
-    const send = (): Promise<Proofs> => {
-      this.#changesInFlight += changes.length;
-      return this.#send(changes).finally(() => {
-        this.#changesInFlight -= changes.length;
-        this.#onChangesEnded();
-      });
-    };
-    return this.#run({ prepare, send }).finally(close);
+    return this.#run({ prepare, send: () => this.#send(parts) }).finally(close);
   }
 
-  async #send(changes: readonly Change[]): Promise<Proofs> {
-    const { core, counters } = this.#init;
-    const { count, era } = counters;
-    const nowMs = core.clock.wallMs();
-    const written = changes.map(({ key, aliases, expiresAtMs, writeId }) =>
-      writeId === undefined
-        ? undefined
-        : counters.writeKey({ key, aliases, writeId, ttlMs: ttlOf(expiresAtMs, nowMs) }, count),
-    );
-    const byTags = new Map<string, Promise<string | undefined>>();
-    const proofOf = ({ tags }: Change) =>
-      byTags.getOrInsertComputed(JSON.stringify(tags), () =>
-        counters.versionsOf(tags, count).then((versions) => versions && `${era} ${versions}`),
-      );
-    const read = Promise.all(changes.map(proofOf));
-    this.#order.noteTagRead(read);
-    const [outcomes, proofs] = await Promise.all([Promise.all(written), read]);
-    if (proofs.includes(undefined) || outcomes.includes('stale')) await this.#clearSoon();
-    else if (outcomes.includes('full')) this.#reportFull();
-    return proofs.map((proof, at) => (outcomes[at] === 'done' ? proof : undefined));
+  #closeGroup(): void {
+    this.#unsentGroup = undefined;
+    this.#openCall = undefined;
+  }
+
+  async #send(parts: readonly WritePart[]): Promise<void> {
+    const changes = parts.flatMap((part) => part.changes);
+    this.#changesInFlight += changes.length;
+    try {
+      const written = this.#init.keyCounters().write(changes);
+      this.#order.noteTagRead(written);
+      const { proofs, trouble } = await written;
+      if (trouble === 'stale') await this.#clearSoon();
+      else if (trouble === 'full') this.#reportFull();
+      for (const part of parts) part.end(proofs.splice(0, part.changes.length));
+    } finally {
+      this.#changesInFlight -= changes.length;
+      this.#onChangesEnded();
+    }
   }
 
   /** @param earlier what must end first */
@@ -214,12 +238,17 @@ export class Writes {
   }
 
   /** Counts a part as pending until it has ended, even if its caller has stopped waiting. */
-  #counted(size: number, outcome: Promise<unknown>): Promise<unknown> {
-    const weight = Math.ceil(size / itemsPerWrite);
-    const release = (): number => (this.#pending -= weight);
-    this.#pending += weight;
+  #counted(part: Weighted, size: number, outcome: Promise<unknown>): Promise<unknown> {
+    const release = (): number => (this.#pending -= part.weight);
+    this.#count(part, size);
     outcome.then(release, release);
     return outcome;
+  }
+
+  #count(part: Weighted, size: number): void {
+    const weight = Math.ceil(size / itemsPerWrite);
+    part.weight += weight;
+    this.#pending += weight;
   }
 
   async #run<Result>({ prepare, send }: Write<Result>): Promise<Result> {
@@ -228,7 +257,7 @@ export class Writes {
       open()
         .then(() => counters.create())
         .then(prepare);
-    this.#unsentGroup = undefined;
+    this.#closeGroup();
     try {
       return await this.#order.inTurn(prepareAll, send);
     } catch (error) {
@@ -289,7 +318,6 @@ export class Writes {
   }
 }
 
-/** Undefined for a value that never expires, whose time is only a stand-in. */
-export function ttlOf(expiresAtMs: number, nowMs: number): number | undefined {
-  return expiresAtMs - nowMs > durationMsMax / 2 ? undefined : expiresAtMs - nowMs;
+function sizeOf(items: readonly Item[]): number {
+  return items.reduce((sum, { tags }) => sum + 1 + tags.length, 0);
 }

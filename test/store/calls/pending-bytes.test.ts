@@ -65,6 +65,7 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
     ...['push', 'send', 'send-or-start', 'retry', 'discard', 'cancel', 'purge', 'queue-hook-trim'],
     ...['tenant', 'tenants', 'tenant-set', 'tenant-pause', 'tenant-resume', 'tenant-purge'],
     ...['reschedule', 'steps-running', 'cache-free', 'cache-get', 'cache-set', 'cache-drop'],
+    ...['cache-read', 'cache-write'],
   ];
   const reads = ['get', 'counter-get', 'queue-stats', 'queues', 'item', 'items', 'outcomes'];
   const waits = [

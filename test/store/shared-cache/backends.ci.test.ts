@@ -129,16 +129,19 @@ it('a lease holder sees each write of a client of the latest release once it is 
   const leased = member.sharedCache('c', undefined, { waitMs: patienceMs, readLeases: true });
   const old = client.sharedCache('c');
   const writes = [
-    [() => old.set('a', 'new'), 'new'],
-    [() => old.delete('a'), undefined],
-    [() => old.invalidate({ tags: ['x'] }), undefined],
-    [() => old.clear(), undefined],
-  ] as const;
-  for (const [write, expected] of writes) {
+    () => old.set('a', 'new'),
+    () => old.delete('a'),
+    () => old.invalidate({ tags: ['x'] }),
+    () => old.clear(),
+  ];
+  for (const write of writes) {
     await leased.set('a', 'cached', { tags: ['x'] });
     while ((await Promise.race([leased.get('a'), setImmediate()])) !== 'cached');
+    // At the level, such a client only misses, and each of its writes removes the value.
+    expect(await old.getOrSet('a', () => 'loaded')).toBe('loaded');
+    expect(await leased.get('a')).toBe('cached');
     await write();
-    expect(await leased.get('a')).toBe(expected);
+    expect(await leased.get('a')).toBeUndefined();
   }
 });
 

@@ -25,7 +25,7 @@ export const faultKinds = [
   'pause',
   'takeover',
 ] as const;
-/** `upgrade` replaces every member by one of this build, and ends the rollback window. */
+/** Like `deploy`, `upgrade` replaces every member by one of this build. It also ends the rollback window. */
 export type FaultKind = (typeof faultKinds)[number] | 'upgrade';
 
 export interface WorldOptions {
@@ -104,10 +104,10 @@ export class CacheWorld {
       await this.#getEverywhere('last');
       await cluster.pass(100);
       await this.#getEverywhere('last');
-      // At the level, a client of 0.8 does not see the values of newer ones.
+      // At the level, a client of the latest release only misses.
       const gets = this.history.calls
         .slice(-cluster.running.length)
-        .filter(({ process }) => writer.options.build || !(process as Replica).options.build);
+        .filter(({ process }) => !writer.options.build && !(process as Replica).options.build);
       if (gets.some(({ value }) => value === undefined)) this.#broken['hits resume'] = writer.name;
     }
   }
@@ -118,6 +118,7 @@ export class CacheWorld {
     const victim = this.#pick(running);
     if (kind === 'crash') return cluster.kill(victim, this.#pick(['lost', 'kept'] as const));
     if (kind === 'recovery' || kind === 'restore') return this.#loseWrites(kind);
+    if (kind === 'deploy') this.#replicaOptions = current;
     if (kind === 'upgrade')
       this.#replicaOptions = { cluster: { ...current.cluster, rollbackWindowMs: 0 } };
     if (kind === 'deploy' || kind === 'upgrade') {
@@ -127,7 +128,7 @@ export class CacheWorld {
       }
       if (kind === 'upgrade')
         await cluster.until(() =>
-          cluster.voters.every(({ member }) => member!.engine.has('cache-keys')),
+          cluster.voters.every(({ member }) => member!.engine.has('cache-rows')),
         );
       return;
     }
@@ -267,7 +268,7 @@ export class CacheWorld {
       return value;
     };
     const run = () =>
-      replica.store!.sharedCache('c', text).getOrSet(`secret ${key}`, load, { tags });
+      replica.store!.sharedCache('c', text, settings).getOrSet(`secret ${key}`, load, { tags });
     await history
       .record({ type: 'get', process: replica, key }, cluster.world.nowMs, run)
       .catch((error) => {
@@ -277,8 +278,7 @@ export class CacheWorld {
 
   #anyCall(replica: Replica, key: string): Promise<void> {
     const dice = this.#below(100);
-    if (dice < 15 && !replica.options.build)
-      return this.#getOrSet(replica, key, this.#pick(tagSets));
+    if (dice < 15) return this.#getOrSet(replica, key, this.#pick(tagSets));
     if (dice < 70) return this.#call(replica, { type: 'get', key });
     if (dice < 88) return this.#set(replica, key, this.#pick(tagSets), this.#pick([100, 60_000]));
     if (dice < 92) return this.#call(replica, { type: 'delete', key });

@@ -57,7 +57,7 @@ it('no reply exceeds 128 KiB, whatever the sizes of the values', async () => {
 
 it('a value whose set() awaits its reply holds up no other', async () => {
   const { here, there, keys, inject, pass } = await holding(['a', 'b']);
-  inject('cache-set', (send) => send().then(forever));
+  inject('cache-write', (send) => send().then(forever));
   here.set('0', 'pending').catch(() => {});
   await pass(20);
   expect(await there.getMany(keys)).toEqual([undefined, 'b']);

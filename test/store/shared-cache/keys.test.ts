@@ -1,17 +1,21 @@
 /** A shared cache keeps what fits: each key has its own counter, also beside clients that share them. */
 import { expect, it, vi } from 'vitest';
-import { allFeatures } from '../../../src/base/features.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { wideTextHash } from '../../../src/base/text-hash.ts';
 import { setCacheKey } from '../../../src/primitives/cache-keys.ts';
 import { setCounter } from '../../../src/primitives/counter.ts';
 import { type Expiring, ExpiryHeap } from '../../../src/store/shared-cache/expiry-heap.ts';
 import { Layout } from '../../../src/store/shared-cache/layout.ts';
-import { failing, numbers, rejects } from '../support/rig.ts';
+import { featuresBefore } from '../../compat/features.ts';
+import { failing, numbers, rejects, rig } from '../support/rig.ts';
 import { belowLevel, caches } from './caches.ts';
 
 const named = (count: number): string[] => numbers(count).map((at) => `k${at}`);
 const entriesOf = (keys: string[]) => keys.map((key) => ({ key, value: key }));
+const levels = [
+  ['at level 0.10', () => rig(), ['#cache/c%!rows']],
+  ['at level 0.9', () => belowLevel('release-0.10'), []],
+] as const;
 
 it('holds as many keys as it has counters', async () => {
   const { here, there } = caches({ counters: 600 });
@@ -19,8 +23,8 @@ it('holds as many keys as it has counters', async () => {
   expect(await there.getMany([...named(600), 'none'])).toEqual([...named(600), undefined]);
 });
 
-it('frees the counters of deleted and expired keys before the oldest', async () => {
-  const { here, there, pass } = caches({ counters: 8 });
+it.each(levels)('%s, frees deleted and expired keys before the oldest', async (_, open) => {
+  const { here, there, pass } = caches({ counters: 8 }, open());
   await here.setMany(entriesOf(named(6)));
   await here.setMany([
     { key: 'brief', value: '', ttlMs: 10 },
@@ -33,19 +37,20 @@ it('frees the counters of deleted and expired keys before the oldest', async () 
   expect(await here.getMany(['k0', 'k1', 'k2', 'c'])).toEqual(['k0', undefined, 'k2', 'c']);
 });
 
-it('frees counters that expired long ago, and leaves no record after clear()', async () => {
-  const { here, pass, counters, records } = caches();
+it.each(levels)('%s, frees what expired long ago, and all on clear()', async (_, open, kept) => {
+  const { here, pass, counters, records } = caches({}, open());
   await here.setMany(entriesOf(named(2)), { ttlMs: 10 });
   await pass(700_000);
   await here.set('a', '1');
   expect(counters()).toHaveLength(1);
   await here.setMany(entriesOf(named(1_200)), { ttlMs: 60_000 });
+  await here.delete('k1');
   await here.clear();
-  expect(records().filter((key) => /^#(cache|page)/.test(key))).toEqual([]);
+  expect(records().filter((key) => /^#(cache|page)/.test(key))).toEqual(kept);
 });
 
 it('bounds the keys of one slot', async () => {
-  const { store, cluster } = caches();
+  const { store, cluster } = caches({}, belowLevel('release-0.10'));
   for (const id of named(40))
     await store.core.executor.run(setCacheKey, ['quorate/counter/c%!k0', id, 1, 0, 99, null, []]);
   expect(cluster.memory.machine.store.records.get('#cache/c%!k0')).toHaveLength(32);
@@ -103,7 +108,7 @@ it('shares counters below the level, and frees them once it is active', async ()
   await here.setMany(entriesOf(named(300)));
   expect(await there.getMany(['k1', 'k2'])).toEqual(['k1', 'k2']);
   expect(counters().filter((key) => key.startsWith('#'))).toEqual([]);
-  cluster.memory.features = allFeatures;
+  cluster.memory.features = featuresBefore('release-0.10');
   await pass(3_000);
   await there.get('k1');
   await there.set('k1', 'new');
@@ -144,9 +149,9 @@ it('the limits of a batch apply to each part, and an outage ends it early', asyn
   const { here, there, store, cluster, inject, sleep, within } = caches({ waitMs: 100 });
   const slow = (send: () => Promise<unknown>) => sleep(60).then(send);
   await here.set('warm', '');
-  inject('cache-set', slow, 99);
+  inject('cache-write', slow, 99);
   await within(2_000, here.setMany(entriesOf(named(1_500)), { timeoutMs: 200 }));
-  inject('cache-get', slow, 99);
+  inject('cache-read', slow, 99);
   expect(await within(2_000, here.getMany(named(1_500)))).toEqual(named(1_500));
   cluster.setConnected(store, false);
   expect(new Set(await within(200, here.getMany(named(1_500))))).toEqual(new Set([undefined]));

@@ -25,9 +25,10 @@ const writes: [string, Write][] = [
 ];
 
 describe.each([
-  ['at the level', rig],
-  ['below the level', belowLevel],
-])('%s', (_, open) => {
+  ['0.10', rig],
+  ['0.9', () => belowLevel('release-0.10')],
+  ['0.8', belowLevel],
+])('at level %s', (level, open) => {
   it('callers share one load, whose value lasts for its TTL', async () => {
     const { here, pass } = caches({}, open());
     const { ends, load } = loader();
@@ -75,7 +76,8 @@ describe.each([
     cluster.setFull(true);
     const calls = [];
     for (const at of numbers(6)) {
-      if (at === 4) await there.delete('a');
+      // Rows record a write even now, so only one keeps a call from joining.
+      if (at === 4 || level === '0.10') await there.delete('a');
       calls.push(here.getOrSet('a', load));
       await pass(200);
     }
@@ -228,11 +230,13 @@ it('a hit answers no later caller, and none whose format it does not match', asy
 
 it('in a full store, a queued load replaces those that hang, unless its callers have left', async () => {
   const { here, cluster, pass, within } = caches();
+  await here.set('warm', '');
   cluster.setFull(true);
   const stuck = [];
   for (const _ of numbers(2)) {
     stuck.push(here.getOrSet('a', forever));
     await pass(10);
+    await here.delete('a');
   }
   const [stop, unwanted] = [new AbortController(), vi.fn(() => '')];
   const left = rejects(here.getOrSet('a', unwanted, { signal: stop.signal }), 'aborted');

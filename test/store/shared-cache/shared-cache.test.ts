@@ -285,7 +285,7 @@ describe('failures', () => {
   it("a write that gets no reply holds up none of a queue's calls", async () => {
     const { here, queue, inject, pass, within } = caches();
     await Promise.all([here.set('a', '1'), queue.push(1)]);
-    inject('cache-set', () => new Promise(() => {}));
+    inject('cache-write', () => new Promise(() => {}));
     void Promise.allSettled(numbers(100).map((key) => here.set(`${key}`, '')));
     await pass(20);
     await within(20, queue.push(2));
@@ -345,7 +345,7 @@ describe('failures', () => {
   it('a rejected write is made up for by a clear', async () => {
     const { here, there, inject, pass } = caches();
     await there.set('a', '1');
-    inject('cache-set', failing('outcome-unknown', true));
+    inject('cache-write', failing('outcome-unknown', true));
     await rejects(here.delete('a'), 'outcome-unknown');
     await pass(1_000);
     expect(await there.get('a')).toBeUndefined();

@@ -1,10 +1,11 @@
 /** The shared cache keeps its promises under simulated faults, and its checker catches planted bugs. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { LeaseGrants } from '../../../src/kv/store/read-leases/grants.ts';
-import { setCacheKey } from '../../../src/primitives/cache-keys.ts';
+import { readCache, writeCache } from '../../../src/primitives/cache-rules.ts';
 import { Counters } from '../../../src/store/shared-cache/counters.ts';
 import { Entries } from '../../../src/store/shared-cache/entries.ts';
 import { Peers } from '../../../src/store/shared-cache/peers.ts';
+import { RowCounters } from '../../../src/store/shared-cache/row-counters.ts';
 import { releasedBuild } from '../../cluster/rigs/released-build.ts';
 import { latestRelease, releasedCheckout } from '../../compat/released.ts';
 import { sized } from '../../soak/sized.ts';
@@ -28,7 +29,8 @@ for (const readLeases of [false, true]) {
   it(`holds beside members and a client of the latest release, with readLeases: ${readLeases}`, async (context) => {
     const released = await releasedBuild(await releasedCheckout(context, latestRelease));
     const world = new CacheWorld(readLeases ? 1 : 2, { readLeases, released });
-    expect(await world.run(['upgrade', 'full', 'cut-off reader'])).toEqual({});
+    const inWindow = readLeases ? 'cut-off reader' : 'full';
+    expect(await world.run(['deploy', inWindow, 'upgrade', 'full', 'cut-off reader'])).toEqual({});
     expect([hitsOf(world) > 50, world.leasedHits > 0]).toEqual([true, readLeases]);
   });
 }
@@ -43,6 +45,14 @@ function plant(target: object, name: string, bug: (...args: any[]) => unknown) {
   });
 }
 
+function changeVersions(change: (versions: string) => string): void {
+  for (const rule of [readCache, writeCache])
+    plant(rule, 'run', (run, ...args) => {
+      const result = run(...args);
+      return { ...result, versions: result.versions.map(change) };
+    });
+}
+
 it.each<[string, FaultKind[], string, () => unknown]>([
   [
     'ignores a recovery',
@@ -54,7 +64,10 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     'gives up on a write to a full store',
     ['full'],
     'stale after set',
-    () => plant(setCacheKey, 'run', (run, view, args) => (view.isFull ? 'full' : run(view, args))),
+    () =>
+      plant(writeCache, 'run', (run, view, args) =>
+        run(view, view.isFull ? args.with(2, []) : args),
+      ),
   ],
   [
     'ignores its head',
@@ -62,16 +75,14 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     'stale after clear',
     () => {
       vi.spyOn(Counters.prototype, 'free').mockResolvedValue();
-      plant(Counters.prototype, 'versionsOf', async (read, ...args) =>
-        (await read(...args))?.replace(/^\d+/, ''),
-      );
+      changeVersions((versions) => versions.replace(/^\d+/, ''));
     },
   ],
   [
     'ignores tags',
     [],
     'stale after invalidate',
-    () => plant(Counters.prototype, 'versionsOf', (read, _, count) => read([], count)),
+    () => changeVersions((versions) => versions.replace(/ .*/, '')),
   ],
   [
     'uses its own copy of a key without the write id',
@@ -89,9 +100,9 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     'stale after set',
     () => {
       const reads = new Map<string, Promise<unknown>>();
-      plant(Counters.prototype, 'readKey', (read, key, count) => {
+      plant(RowCounters.prototype, 'read', (read, key, ...rest) => {
         const earlier = reads.get(key);
-        return reads.delete(key) ? earlier : reads.set(key, read(key, count)).get(key);
+        return reads.delete(key) ? earlier : reads.set(key, read(key, ...rest)).get(key);
       });
     },
   ],
@@ -100,8 +111,8 @@ it.each<[string, FaultKind[], string, () => unknown]>([
     [],
     'stale after set',
     () =>
-      plant(Counters.prototype, 'writeKey', (write, change, count) =>
-        write({ ...change, expected: undefined }, count),
+      plant(RowCounters.prototype, 'store', (store, about, writeId, ticket) =>
+        store(about, writeId, { ...ticket, lastOrder: null }),
       ),
   ],
   [

@@ -174,9 +174,9 @@ function applyGenerated(seed: number): void {
   }
 }
 
-/** In a full store, `cache-set` only frees. */
-const freeing = `cache-drop cache-set cancel delete-range discard limit-reset purge queue-hook-trim
-    tenant-purge unawait unlock`;
+/** In a full store, `cache-set` and `cache-write` only free. */
+const freeing = `cache-drop cache-set cache-write cancel delete-range discard limit-reset purge
+    queue-hook-trim tenant-purge unawait unlock`;
 const working = `await claim claim-lost extend fail output-open progress queue-configure queue-hook
     race release reruns reschedule resume retry run-defer session step-stop stopping suspend topic-offset`;
 const needingNoSpace = `${freeing} ${working}`.split(/\s+/);

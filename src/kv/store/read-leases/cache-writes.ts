@@ -5,6 +5,8 @@
 import { withoutAdditions } from '../../../base/prototypes.ts';
 import type { ByteString } from '../../../primitives/byte-string.ts';
 import { setCacheKey } from '../../../primitives/cache-keys.ts';
+import { slotKey, slotOf } from '../../../primitives/cache-rows.ts';
+import { writeCache } from '../../../primitives/cache-rules.ts';
 import { freeCounters, setCounter } from '../../../primitives/counter.ts';
 import { putKey, write } from '../../../primitives/keys.ts';
 import type { AppliedBatch } from '../../../primitives/native/batch-runner.ts';
@@ -14,6 +16,8 @@ import type { KvMachine } from '../../machine.ts';
 
 /** The heads and counters of shared caches that a call writes. It may be malformed. */
 export function cacheKeysWrittenBy({ 0: name, 1: args }: WireCall): ByteString[] {
+  if (name === writeCache.name)
+    return writeCache.args(args) ? args[2].map((row) => slotKey(args[0], slotOf(row[0]))) : [];
   if (name === setCacheKey.name)
     return Array.isArray(args) ? [args[0], args[6]].flat(2).filter(isOfCache) : [];
   if (name === setCounter.name || name === putKey.name)

@@ -7,7 +7,7 @@ import { deleteRequest, putRequest } from '../../../../src/mvcc/make-request.ts'
 import type { AppliedBatch } from '../../../../src/primitives/native/batch-runner.ts';
 import { encodeKeys } from '../../../../src/primitives/native/expired-keys.ts';
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
-import { cacheCommands, cacheKey } from './cache-commands.ts';
+import { blobOf, cacheCommands, cacheQueries } from './cache-commands.ts';
 import { derivedLike, packedId } from './item-ids.ts';
 import { limitCommands } from './limit-commands.ts';
 import { malform } from './malform.ts';
@@ -100,7 +100,7 @@ export class EntryGenerator {
     const calls: [string, unknown][] = [
       ['get', this.#key()],
       ['counter-get', 'quorate/counter/a'],
-      ['cache-get', cacheKey((values) => this.#pick(values))],
+      ...cacheQueries((values) => this.#pick(values)),
       ['topic-read', { topic: this.#queue(), after: this.below(20) }],
       ['topic-follow', { topic: queue, after: this.below(20), mark: this.#maybe(this.#text) }],
       ['queue-stats', queue],
@@ -159,7 +159,7 @@ export class EntryGenerator {
       ]);
       for (let at = 0; at < repeats; at++) calls.push(0);
       for (let at = 0; at < count * (repeats + 1); at++)
-        blobs.push(new Uint8Array(amplifies ? 1 : this.#pick([0, 3, 3, 40, 1_500])).fill(at + 10));
+        blobs.push(blobOf(name, amplifies ? 1 : this.#pick([0, 3, 3, 40, 1_500]), at + 10));
     }
     this.#longLength = 0;
     // Pipelined batches mostly come from the previous batch's client. Release 0.3 rejects them all.
