@@ -106,6 +106,7 @@ const behaviours = {
     'cache-rows',
     'caught-steps',
     'deterministic-globals',
+    'ended-backoffs',
     'marked-journals',
     'packed-jobs',
     'tenants',

@@ -2,8 +2,8 @@
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
-import { journalOf } from '../workflow/journal.ts';
-import { delayReasonOf } from './delay-reason.ts';
+import { editJournal, journalOf, openSteps, touchStep } from '../workflow/journal.ts';
+import { type DelayReason, delayReasonOf } from './delay-reason.ts';
 import { isUnseen } from './item-stamp.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
@@ -25,7 +25,12 @@ export const rescheduleItem = rule({
     const layout = openNativeQueue(view, 'write', queue, 'reschedule()');
     checkFence(view, holding);
     const item = layout.unfinished(id);
-    if (item === undefined || isUnseen(item, seen) || !isMovable(layout, item)) return false;
+    if (item === undefined || isUnseen(item, seen)) return false;
+    if (item.isSetAside || item.deferredMs !== undefined) return false;
+    const reason = delayReasonOf(layout.name, item, journalOf(layout, item));
+    if (reason === 'step-backoff' && delayMs === 0 && view.has('ended-backoffs'))
+      endBackoffs(layout, item);
+    else if (!isMovable(item, reason)) return false;
     // Past its bound, the item would hold up every push of its id until the new time.
     if (delayMs > 0 && view.nowMs + delayMs > (item.latestMs ?? Infinity))
       item.latestMs = undefined;
@@ -37,10 +42,18 @@ export const rescheduleItem = rule({
   },
 });
 
-/** Between steps, the run's journal decides when it goes on. While it waits for newer code, a deploy does. */
-function isMovable(layout: RecordLayout, item: RecordItem): boolean {
-  if (item.isSetAside || item.deferredMs !== undefined) return false;
+/** Between steps, the run's journal decides when it goes on. */
+function isMovable(item: RecordItem, reason: DelayReason | undefined): boolean {
   if (item.state === 'waiting') return !item.hasSteps || item.startedMs === undefined;
-  const reason = delayReasonOf(layout.name, item, journalOf(layout, item));
   return reason === 'start' || reason === 'retry';
+}
+
+/** Makes the next attempt of each step due. Sleeps and timeouts keep their times. */
+function endBackoffs(layout: RecordLayout, item: RecordItem): void {
+  editJournal(layout, item);
+  for (const step of openSteps(layout, item)) {
+    if ((step.retryAtMs ?? 0) <= layout.view.nowMs) continue;
+    touchStep(layout, item, step);
+    step.retryAtMs = layout.view.nowMs;
+  }
 }

@@ -334,7 +334,8 @@ export class Queue<Value, Given = Value, Chunk = unknown, GivenChunk = unknown> 
 
   /**
    * Changes when a waiting or delayed item is due, also during a backoff. It keeps everything else.
-   * @returns false if the item is unknown, finished, running, sleeping, between steps or waiting for newer code
+   * A step's backoff can only be ended, with `delayMs: 0`.
+   * @returns false if the item is unknown, finished, running, sleeping, otherwise between steps or waiting for newer code
    * @throws QuorateError `invalid-config`, `native-store-required`
    */
   async reschedule(id: string, options: RescheduleOptions): Promise<boolean> {

@@ -84,6 +84,41 @@ describe('reschedule()', () => {
       expect(await flow.reschedule(id, { delayMs: 1 }), id).toBe(false);
   });
 
+  it.each([1, 300])(
+    'ends the backoffs of %i steps, and keeps their attempts and a sleep',
+    async (count) => {
+      const t = rig();
+      const flow = t.store.workflow('w', json(), { attempts: 3, retryMs: 3_600_000 });
+      const attempts: number[] = [];
+      const send = ({ attempt }: { attempt: number }) =>
+        attempts.push(attempt) && attempt < 3 && fail();
+      void flow.work((_, run) =>
+        Promise.all([
+          run.sleep('day', 86_400_000),
+          ...numbers(count).map((at) => run.step(`s${at}`, send)),
+        ]),
+      );
+      await flow.push(0, { id: 'a' });
+      for (const attempt of [1, 2, 3]) {
+        await t.pass(5_000);
+        expect(attempts.splice(0)).toEqual(Array(count).fill(attempt));
+        expect(await flow.reschedule('a', { delayMs: 0 })).toBe(attempt < 3);
+      }
+      expect(await flow.get('a')).toMatchObject({ state: 'sleeping' });
+    },
+  );
+
+  it("leaves a step's backoff alone before the level of release 0.10", async () => {
+    const t = rig();
+    t.cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.10'));
+    const flow = t.store.workflow('w', json(), { retryMs: 3_600_000 });
+    void flow.work((_, run) => run.step('s', fail));
+    await flow.push(0, { id: 'a' });
+    await t.pass(5_000);
+    expect(await flow.reschedule('a', { delayMs: 0 })).toBe(false);
+    expect(await flow.get('a')).toMatchObject({ state: 'delayed' });
+  });
+
   it('needs a time', async () => {
     const t = rig();
     const id = await t.queue.push(0);

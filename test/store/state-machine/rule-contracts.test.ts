@@ -55,7 +55,10 @@ function watchItems(): void {
     const reason = delayReasonOf(layout.name, item, journalOf(layout, item)) ?? item.state;
     const isBusy = ['running', 'sleeping', 'step-backoff', 'held-hook-call'].includes(reason);
     const isRequeued = state === 'waiting' || state === 'delayed';
-    if (current?.id === item.id && isBusy && isRequeued) facts.requeuedBusyItem.add(current.name);
+    if (current?.id !== item.id || !isBusy || !isRequeued) return;
+    const endsBackoff =
+      current.name === 'reschedule' && reason === 'step-backoff' && state === 'waiting';
+    facts.requeuedBusyItem.add(endsBackoff ? 'ended backoff' : current.name);
   };
   const layouts = RecordLayout.prototype;
   const { move, reindex, requeueInTurn } = layouts;
@@ -184,6 +187,7 @@ const needingNoSpace = `${freeing} ${working}`.split(/\s+/);
 /** Some commands check for space only with some arguments. */
 const isCovered = () =>
   facts.succeeded.size === rules.length &&
+  facts.requeuedBusyItem.has('ended backoff') &&
   commands.every((name) => facts.requiredSpace.has(name) || needingNoSpace.includes(name));
 
 beforeAll(() => {
@@ -240,8 +244,9 @@ it('a query or a rejected operation has changed nothing', () => {
   expect(sorted(facts.changedAsQuery)).toEqual([]);
 });
 
-it('only its worker or an event requeues an item that runs, sleeps, backs off from a step or is held', () => {
-  const allowed = ['resume', 'send', 'send-or-start'];
+it('only its worker, an event or the end of its backoff requeues an item that runs, sleeps, backs off from a step or is held', () => {
+  const allowed = ['resume', 'send', 'send-or-start', 'ended backoff'];
+  expect(facts.requeuedBusyItem).toContain('ended backoff');
   expect(sorted(facts.requeuedBusyItem).filter((name) => !allowed.includes(name))).toEqual([]);
 });
 

@@ -45,6 +45,9 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
     },
     1,
   ];
+  // A step's backoff takes several commands for one item, which chance alone rarely brings together.
+  let postponed: ReturnType<typeof own> | undefined;
+  let suspended: ReturnType<typeof held> | undefined;
   return [
     [
       'step',
@@ -91,7 +94,20 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
       ],
     ],
     ['step-stop', () => [{ ...own(), stoppedBy: below(3) }]],
-    ['step-postpone', () => [{ ...own(), delayMs: duration() }]],
+    [
+      'step-postpone',
+      () => {
+        postponed = own();
+        return [{ ...postponed, delayMs: duration() }];
+      },
+    ],
+    [
+      'reschedule',
+      () => {
+        const { queue, claim } = suspended ?? held();
+        return [{ queue, id: claim.id, delayMs: below(4) ? 0 : duration() }];
+      },
+    ],
     ['invoke', () => [{ ...own(), child: push() }, 1]],
     [
       'suspend',
@@ -125,13 +141,13 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
     ],
     [
       'suspend',
-      () => [
-        {
-          ...held(),
-          pending: [],
-          until: { seen: below(3), backsOff: below(2) > 0, batch: maybe(batch) },
-        },
-      ],
+      () => {
+        const { queue, claim } = (below(2) ? postponed : undefined) ?? held();
+        const wakeMs = below(4) ? Date.UTC(2027, 0, 2) : undefined;
+        const until = { seen: below(3), wakeMs, backsOff: below(4) > 0, batch: maybe(batch) };
+        if (until.backsOff) suspended = { queue, claim };
+        return [{ queue, claim, pending: [], until }];
+      },
     ],
     ['run-complete', () => [{ ...ending(), ...writing(), result: text() }, 5]],
     ['run-continue', () => [{ ...ending(), incarnation: maybe(() => 'i') }, 6]],
