@@ -15,7 +15,7 @@ const lineLengthMax = 300;
  * `AggregateError` often has.
  */
 export function describeFailure(thrown: unknown): { error: string; stack: string | undefined } {
-  const { error, stack } = describeError(thrown);
+  const { error, stack } = describeThrown(thrown);
   const lines: string[] = [];
   const code = codeOf(thrown);
   if (code !== undefined) lines.push(clipText(`Code: ${code}`, lineLengthMax));
@@ -25,6 +25,18 @@ export function describeFailure(thrown: unknown): { error: string; stack: string
     error: error || lines.slice(0, 3).join('; '),
     stack: [stack ?? error, ...lines].join('\n'),
   };
+}
+
+/** A plain object is described by its fields. Nested ones are left out, because they may hold a request's headers. */
+function describeThrown(thrown: unknown): ReturnType<typeof describeError> {
+  const described = describeError(thrown);
+  const names = described.error === '[object Object]' ? namesOf(thrown) : [];
+  if (names.length === 0) return described;
+  const fields = names.slice(0, linesMax).map((name) => {
+    const value = fieldOf(thrown, name);
+    return `${name}: ${Object(value) === value ? '…' : describeError(value).error}`;
+  });
+  return { ...described, error: clipText(`{ ${fields.join(', ')} }`, lineLengthMax) };
 }
 
 function addInnerErrors(outer: unknown, lines: string[], seen: Set<unknown>): void {
@@ -37,9 +49,18 @@ function addInnerErrors(outer: unknown, lines: string[], seen: Set<unknown>): vo
     if (lines.length >= linesMax || seen.has(error)) continue;
     seen.add(error);
     const code = codeOf(error);
-    const text = `${label}: ${code === undefined ? '' : `[${code}] `}${describeError(error).error}`;
+    const text = `${label}: ${code === undefined ? '' : `[${code}] `}${describeThrown(error).error}`;
     lines.push(clipText(text, lineLengthMax));
     addInnerErrors(error, lines, seen);
+  }
+}
+
+function namesOf(thrown: unknown): string[] {
+  try {
+    return typeof thrown === 'object' ? Object.keys(thrown!) : [];
+  } catch {
+    // A proxy threw. The failure must still be recorded.
+    return [];
   }
 }
 
