@@ -10,6 +10,11 @@ export async function fulfilOrder(order, run, { instance, updates, stock }) {
   const announce = (status) => updates.publish({ ...order, id: run.id, status, instance });
 
   const receipt = await run.step('charge', async ({ id, signal }) => {
+    try {
+      await stock.commands.ensureReserved({ id: run.id, product: order.product }, { signal });
+    } catch (error) {
+      throw error.code === 'sold-out' ? new PermanentError(error.message) : error;
+    }
     await announce('charging');
     // A crash can come after the charge but before the step is recorded. The step's id is the same on
     // every attempt, so the bank recognizes the repeat.

@@ -10,24 +10,33 @@ export const products = new Map([
   ['espresso-machine', { cents: 129_000, units: 10 }],
 ]);
 
+/** Reserves one unit, and returns its price. */
+function take({ sold, reservations }, id, product) {
+  const { cents, units = 0 } = products.get(product) ?? {};
+  const count = sold.get(product) ?? 0;
+  if (count >= units) throw new Refusal('sold-out', `Sorry, the ${product} is sold out.`);
+  sold.set(product, count + 1);
+  reservations.set(id, { product, isReleased: false });
+  return cents;
+}
+
 export function stockMachine(orders, updates) {
   return machine({
     state: { sold: map(), reservations: map() },
     commands: {
-      reserve({ sold, reservations }, { id, product }, { writes }) {
+      reserve(state, { id, product }, { writes }) {
         // The client chooses the id, so repeating a request does not create a second order.
-        if (reservations.has(id)) return;
-        const { cents, units } = products.get(product);
-        const count = sold.get(product) ?? 0;
-        if (count >= units) throw new Refusal('sold-out', `Sorry, the ${product} is sold out.`);
-        sold.set(product, count + 1);
-        reservations.set(id, { product, isReleased: false });
+        if (state.reservations.has(id)) return;
+        const cents = take(state, id, product);
         // The order's workflow exists exactly if this reservation does.
         writes.push(orders, { product, cents }, { id });
         writes.publish(updates, { id, product, status: 'waiting' });
       },
+      // An order that was pushed or retried in the console holds no unit yet.
+      ensureReserved(state, { id, product }) {
+        if (state.reservations.get(id)?.isReleased !== false) take(state, id, product);
+      },
       release({ sold, reservations }, id) {
-        // An order that was pushed in the console has no reservation.
         const { product, isReleased = true } = reservations.get(id) ?? {};
         if (isReleased) return;
         sold.set(product, sold.get(product) - 1);
