@@ -135,6 +135,15 @@ test.each<[string, Move[]]>([
   120_000,
 );
 
+test('an action during the replay of another is performed too', async () => {
+  const page = await pages.open(pathToFileURL(file).href);
+  await page.getByRole('button', { name: 'Partition' }).waitFor();
+  await page.getByRole('button', { name: '10×' }).click();
+  await page.evaluate(`for (const button of document.querySelectorAll('.actions button'))
+    if (/Add a member|Partition/.test(button.textContent)) button.click()`);
+  await page.locator('.story').getByText('the network is split').waitFor();
+});
+
 test('the previous step leads out of a detour', async () => {
   const page = await startTour('Safety');
   const moves: [Move, number][] = [

@@ -33,6 +33,9 @@ export const tour = signal<TourName | undefined>(undefined);
 /** Whether the simulation is being replayed from its seed. */
 export const isBusy = signal(false);
 
+/** The actions that wait for the replay. They are all performed at its end. */
+export const pendingActs = signal<readonly Act[]>([]);
+
 let running: Laboratory | undefined;
 let isAdvancing = false;
 
@@ -69,7 +72,12 @@ function reportingMembers({ events, session: { kind } }: Laboratory): number {
 /** Performs an action at the displayed moment, and discards everything after that moment. */
 export async function act(wanted: Act): Promise<void> {
   const before = running?.session;
-  if (before === undefined || isBusy.value) return;
+  const earlier = pendingActs.value;
+  if (before === undefined || (isBusy.value && earlier.length === 0)) return;
+  if (earlier.length > 0) {
+    pendingActs.value = [...earlier, wanted];
+    return;
+  }
   pause();
   // At the next whole millisecond, so that a rewind to this moment lies before the action.
   const atMs = Math.floor(timeMs.value) + 1;
@@ -77,10 +85,14 @@ export async function act(wanted: Act): Promise<void> {
   // Every moment must fit in a link.
   if (actions.length >= actionsMax || atMs > timeMsMax) return showToast(words.value.runIsFull);
   const simulation = begin({ ...before, actions });
+  pendingActs.value = [wanted];
   while (simulation.nowMs < atMs && running === simulation)
     await simulation.advance(atMs - simulation.nowMs);
   if (running !== simulation) return;
-  simulation.act(linkable(wanted));
+  const room = actionsMax - actions.length;
+  for (const each of pendingActs.value.slice(0, room)) simulation.act(linkable(each));
+  if (pendingActs.value.length > room) showToast(words.value.runIsFull);
+  pendingActs.value = [];
   show(simulation, simulation.events.length);
   play();
 }
@@ -88,6 +100,7 @@ export async function act(wanted: Act): Promise<void> {
 /** Stops the simulation, so that a recording can replace it. */
 export function leave(): void {
   running = undefined;
+  pendingActs.value = [];
   session.value = undefined;
   tour.value = undefined;
   selected.value = undefined;
@@ -103,6 +116,7 @@ export function linkHere(): string {
 function begin(wanted: Session): Laboratory {
   const LaboratoryClass = wanted.kind === 'raft' ? RaftLaboratory : GossipLaboratory;
   running = new LaboratoryClass(wanted);
+  pendingActs.value = [];
   isBusy.value = true;
   return running;
 }

@@ -11,7 +11,7 @@ import {
   unheardValue,
 } from '../cluster-state.ts';
 import { ringMax, sidesOf } from '../geometry.ts';
-import { act, session } from '../state/laboratory.ts';
+import { act, isBusy, pendingActs, session } from '../state/laboratory.ts';
 import { moment } from '../state/player.ts';
 import { isSelected, selected } from '../state/selected.ts';
 import { words } from '../words/words.ts';
@@ -21,9 +21,11 @@ export function Actions() {
   const text = words.value;
   if (session.value === undefined) return null;
   const chosen = selected.value;
+  // The buttons still belong to the previous run.
+  const isStarting = isBusy.value && pendingActs.value.length === 0;
   const isGossip = session.value.kind === 'gossip';
   return (
-    <section class="actions" aria-label={text.actions}>
+    <section class="actions" aria-label={text.actions} aria-busy={isBusy.value} inert={isStarting}>
       <div class="tools">
         {chosen === undefined && (
           <p class="soft small">{isGossip ? text.selectGossipMember : text.selectMemberOrLink}</p>
@@ -39,33 +41,31 @@ export function Actions() {
 
 function ClusterActions() {
   const text = words.value;
-  const isSplit = isPartitioned(moment.value);
   return (
     <>
       <SimulationButton label={text.addMember} action={{ do: 'add' }} />
-      <SimulationButton
-        label={isSplit ? text.healAll : text.split}
-        action={{ do: 'split', sides: isSplit ? [] : sidesAgainstLeader(moment.value) }}
-      />
+      <SplitButton isSplit={isPartitioned(moment.value)} sides={sidesAgainstLeader(moment.value)} />
     </>
   );
 }
 
 function GossipActions() {
+  const names = shownMembers(moment.value).map(({ name }) => name);
+  return <SplitButton isSplit={moment.value.sides.length > 1} sides={sidesOf(names)} />;
+}
+
+function SplitButton({
+  isSplit,
+  sides,
+}: {
+  readonly isSplit: boolean;
+  readonly sides: readonly (readonly string[])[];
+}) {
   const text = words.value;
-  const { members, sides } = moment.value;
-  const isSplit = sides.length > 1;
-  const halves = isSplit ? [] : sidesOf(shownMembers(moment.value).map(({ name }) => name));
-  return (
-    <>
-      {members.size > 0 && (
-        <SimulationButton
-          label={isSplit ? text.healAll : text.split}
-          action={{ do: 'split', sides: halves }}
-        />
-      )}
-    </>
-  );
+  if (isSplit) return <SimulationButton label={text.healAll} action={{ do: 'split', sides: [] }} />;
+  // Before the members have started, there is nothing to split.
+  if (sides.some((side) => side.length === 0)) return null;
+  return <SimulationButton label={text.split} action={{ do: 'split', sides }} />;
 }
 
 type MemberAction = 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 'transfer';
