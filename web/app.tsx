@@ -61,24 +61,28 @@ export function App() {
   );
 }
 
-/** Says why the page shows old data, or none. */
+/** Says why the page shows old data or none, and whether a logout is pending. */
 function Status() {
   const text = words.value;
   const [error, sinceMs, cause] = [sessionError.value, oldSinceMs.value, oldBecause.value];
-  const notice = (title: string, detail: string) => (
+  const notices: [title: string, detail: string][] = [];
+  if (isLogoutPending.value) notices.push([text.logoutPending, text.logoutPendingHint]);
+  if (session.value !== undefined && sinceMs !== undefined)
+    notices.push([text.oldSince(timeText(sinceMs)), cause ? problemText(cause) : text.noResponse]);
+  if (session.value === undefined && error !== undefined)
+    notices.push([error.isTemporary ? text.offline : text.accessDenied, problemText(error)]);
+  if (notices.length === 0) return null;
+  return (
     <div class="status">
       <Notice kind="bad">
-        <p>
-          <strong>{title}</strong> {detail}
-        </p>
+        {notices.map(([title, detail]) => (
+          <p key={title}>
+            <strong>{title}</strong> {detail}
+          </p>
+        ))}
       </Notice>
     </div>
   );
-  if (session.value !== undefined && sinceMs !== undefined)
-    return notice(text.oldSince(timeText(sinceMs)), cause ? problemText(cause) : text.noResponse);
-  if (session.value === undefined && error !== undefined)
-    return notice(error.isTemporary ? text.offline : text.accessDenied, problemText(error));
-  return isLogoutPending.value ? notice(text.logoutPending, text.logoutPendingHint) : null;
 }
 
 function Navigation() {

@@ -74,16 +74,29 @@ export function itemTable(items: readonly Item[]): string {
     ],
     ...items
       .map(itemJson)
-      .map(({ id, name, tenant, version = 0, awaitsCode, attempts, pushedAt, payload, error }) => [
-        id,
-        ...(hasNames ? [preview(name)] : []),
-        ...(hasTenants ? [preview(tenant)] : []),
-        ...(hasVersions ? [`${version}${awaitsCode ? ', waiting for newer code' : ''}`] : []),
-        String(attempts),
-        pushedAt?.toISOString() ?? '-',
-        preview(payload),
-        preview(error),
-      ]),
+      .map(
+        ({
+          id,
+          name,
+          tenant,
+          version = 0,
+          awaitsCode,
+          attempts,
+          pushedAt,
+          payload,
+          error,
+          steps,
+        }) => [
+          id,
+          ...(hasNames ? [preview(name)] : []),
+          ...(hasTenants ? [preview(tenant)] : []),
+          ...(hasVersions ? [`${version}${awaitsCode ? ', waiting for newer code' : ''}`] : []),
+          String(attempts),
+          pushedAt?.toISOString() ?? '-',
+          preview(payload),
+          preview(steps.findLast((step) => step.error && step.retryAt)?.error ?? error),
+        ],
+      ),
   ]);
 }
 

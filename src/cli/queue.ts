@@ -1,7 +1,7 @@
 /** `quorate queue`: inspects and manages the queues of a store. */
 import { durationMs } from '../base/duration.ts';
 import { printable } from '../base/printable.ts';
-import { changeAll } from '../operator/item-changes.ts';
+import { changeAll, type Place } from '../operator/item-changes.ts';
 import { type ItemFilter, matcherOf } from '../operator/item-filter.ts';
 import {
   applyToItem,
@@ -10,6 +10,7 @@ import {
   schedulesOf,
   sendToItem,
 } from '../operator/queues.ts';
+import { getItem } from '../primitives/queue/inspect.ts';
 import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
 import { purgeableStates } from '../primitives/queue/manage.ts';
 import { wireName } from '../store/backends/key-layout.ts';
@@ -57,7 +58,7 @@ quorate queue pause|resume QUEUE SCHEDULE    stop or resume one stored schedule
   --sample 5s            list: measure throughput over this time
   --limit 50             items, tenants, schedules: the maximum number to list
   --reverse              items: newest first
-  --search TEXT          items: only those with this in their id, name, payload or error
+  --search TEXT          items: only those with this in their id, name, payload or errors
   --since, --until TIME  items: only those pushed from, or before, an ISO time or a time ago such as 2h
   --tenant NAME          items: only those of this tenant
   --prefix TEXT          schedules: only the ids that start with this
@@ -114,6 +115,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
           flags: ['limit', 'reverse', 'search', 'since', 'until', 'tenant'],
           run: (name, state) =>
             listItems(
+              { core: store.core, queue: wireName(name) },
               tenant === undefined ? open(name) : open(name).tenant(tenant),
               state === undefined ? undefined : stateOf(state),
               {
@@ -232,6 +234,7 @@ async function existingQueue(store: Store, name: string): Promise<QueueRow> {
 }
 
 async function listItems(
+  place: Place,
   queue: Pick<Queue<Uint8Array>, 'counts' | 'list'>,
   state: ItemState | undefined,
   options: ItemFilter & { readonly limit: number | undefined; readonly reverse: boolean },
@@ -243,13 +246,21 @@ async function listItems(
   for (const each of itemStates.filter((each) => (counts ? counts[each] > 0 : each === state))) {
     if (items.length >= limit) break;
     const scanned = (text ?? sinceMs ?? untilMs) === undefined ? limit : Infinity;
-    for await (const item of queue.list(each, { limit: scanned, reverse }))
-      if (matches({ ...item, pushedMs: item.pushedAt?.getTime() }) && items.push(item) >= limit)
-        break;
+    for await (const item of queue.list(each, { limit: scanned, reverse })) {
+      const steps =
+        text && item.steps.some((step) => 'error' in step) ? await storedSteps(place, item.id) : [];
+      const pushedMs = item.pushedAt?.getTime();
+      if (matches({ ...item, steps, pushedMs }) && items.push(item) >= limit) break;
+    }
   }
   if (options.limit === undefined && items.length === limit)
     console.error(`The list stops at ${limit} items. Pass --limit to list more.`);
   return { json: items.map(itemJson), text: itemTable(items) };
+}
+
+/** A listed step has only the message of its error, and a search also reads the causes. */
+async function storedSteps({ core, queue }: Place, id: string) {
+  return (await core.executor.run(getItem, { queue, id: wireName(id) })).value?.steps;
 }
 
 /** An ISO time, which is local unless it has an offset, or a duration before now. */

@@ -6,8 +6,6 @@
 
 import { QuorateError } from '../base/errors.ts';
 import { version } from '../base/version.ts';
-import { rangeRequest } from '../mvcc/make-request.ts';
-import type { KeyValue } from '../mvcc/request.ts';
 import type { Clock } from '../ports/clock.ts';
 import { waitAtMost } from '../ports/sleep.ts';
 import type { Core } from '../store/runtime/core.ts';
@@ -16,6 +14,7 @@ import type { DataContext } from './call.ts';
 import { jobCalls } from './job-calls.ts';
 import { keyCalls } from './key-calls.ts';
 import { clientLocks } from './lock-calls.ts';
+import { historyOf } from './past-values.ts';
 import type { Session, Update } from './protocol.ts';
 import { queueCalls } from './queue-calls.ts';
 import { RolesPoller } from './roles-poller.ts';
@@ -110,26 +109,6 @@ function keysOf({ client }: Core): DataContext['kv'] {
         signal: client.closed,
         timeoutMs: client.timeoutMs,
       }),
-    /**
-     * Reads a key's versions one at a time, back to its creation. A client cannot read past a
-     * deletion.
-     */
-    async keyHistory({ key, before = 0, changesMax }) {
-      const changes: { deleted: boolean; kv: KeyValue }[] = [];
-      let revision = Math.max(0, before - 1);
-      while (changes.length < changesMax) {
-        let kv: KeyValue | undefined;
-        try {
-          [kv] = (await client.range(rangeRequest(key, { revision }))).kvs;
-        } catch (error) {
-          if (!(error instanceof QuorateError && error.code === 'compacted')) throw error;
-          return { changes, more: false, compacted: true };
-        }
-        if (kv !== undefined) changes.push({ deleted: false, kv });
-        if (kv === undefined || kv.version === 1) return { changes, more: false, compacted: false };
-        revision = kv.modRevision - 1;
-      }
-      return { changes, more: true, compacted: false };
-    },
+    keyHistory: (request) => historyOf((each) => client.range(each), request),
   };
 }

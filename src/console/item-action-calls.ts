@@ -10,9 +10,10 @@ import {
   stampOfItem,
 } from '../operator/item-changes.ts';
 import { keyQuestionOf, sendToItem } from '../operator/queues.ts';
-import { getItem } from '../primitives/queue/inspect.ts';
+import { type Described, getItem } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { keyChoices } from '../primitives/workflow/step-keys.ts';
+import { isTransient, withOutcome } from '../store/backends/calls/failures.ts';
 import { wireName } from '../store/backends/key-layout.ts';
 import type { QueueOptions } from '../store/items/options.ts';
 import { purgeQueue } from '../store/queues/purge.ts';
@@ -45,8 +46,10 @@ export const itemActionCalls: DataCalls = {
     }
     const subject = `item "${fields.text('id')}"`;
     if (fields.text('action') !== 'run-now') throw new Conflict(subject);
-    await checkItem(fields, core);
-    const text = `${subject} cannot be run now: it waits between its steps, or for newer code`;
+    const item = await checkItem(fields, core);
+    if (item?.state === 'delayed' && item.steps?.some(({ retryAtMs }) => retryAtMs !== undefined))
+      core.executor.cluster.requireKnown('ended-backoffs', "Run now in a step's backoff");
+    const text = `${subject} cannot be run now: it is not delayed, or it waits for newer code`;
     throw new QuorateError('invalid-input', text);
   }),
 
@@ -55,9 +58,13 @@ export const itemActionCalls: DataCalls = {
     const place = placeOf(fields, core);
     const action = fields.oneOf('action', actions);
     if (!fields.has('items'))
-      return changeAll(place, action, fields.oneOf('state', itemStates), extentIn(fields));
+      return changeAll(place, action, fields.oneOf('state', itemStates), extentIn(fields)).catch(
+        throwInterrupted,
+      );
     const targets = fields.list('items', pageItems).map(targetOf);
-    const outcomes = await Promise.all(targets.map((each) => changeItem(place, action, each)));
+    const outcomes = await Promise.all(
+      targets.map((each) => changeItem(place, action, each)),
+    ).catch(throwInterrupted);
     return { changed: outcomes.filter(Boolean).length };
   }),
 
@@ -101,11 +108,17 @@ export function queueOf(fields: Fields, core: Core, options: QueueOptions = {}):
 }
 
 /** @throws Conflict */
-async function checkItem(fields: Fields, core: Core): Promise<void> {
+async function checkItem(fields: Fields, core: Core): Promise<Described | null> {
   const id = fields.text('id');
   const { queue } = placeOf(fields, core);
   const { value: item } = await core.executor.run(getItem, { queue, id: wireName(id) });
   checkSeen(fields, item ? stampOfItem(item) : undefined, `item "${id}"`);
+  return item;
+}
+
+/** A bulk action may have changed other items before one of its calls failed. */
+function throwInterrupted(error: unknown): never {
+  throw isTransient(error) ? withOutcome(error, true) : error;
 }
 
 function targetOf(fields: Fields) {

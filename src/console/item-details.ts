@@ -5,7 +5,7 @@ import type { Described } from '../primitives/queue/inspect.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
 import { isBypass, keyOf, labelOf, type Step } from '../primitives/workflow/step-record.ts';
 import { nameOfWire } from '../store/backends/key-layout.ts';
-import { failureMessage } from '../store/items/recorded-failure.ts';
+import { describeRecorded, failureMessage } from '../store/items/recorded-failure.ts';
 import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
 import type { Reply } from '../store/runtime/calls.ts';
 import type { Core } from '../store/runtime/core.ts';
@@ -17,7 +17,13 @@ const stepResultLength = 1_000;
 const shownStepsMax = 1_000;
 
 export function summaryOf(core: Core, item: Described, reply: Reply<unknown>): ItemSummary {
-  const details = detailsOf(core, { ...item, steps: [] }, reply, previewLength);
+  const retrying = retryingStepOf(item);
+  const details = detailsOf(
+    core,
+    { ...item, steps: retrying ? [retrying] : [] },
+    reply,
+    previewLength,
+  );
   const { id, stamp, state, attempts, payload, error, pushedMs } = details;
   return { id, stamp, state, attempts, payload, error, pushedMs, ...labelsOf(item) };
 }
@@ -35,6 +41,8 @@ export function detailsOf(
   const payload = item.blob === undefined ? undefined : payloadOf(reply.blobs[item.blob]!);
   const steps = (item.steps ?? []).filter((step) => !isBypass(step));
   const shown = shownSteps(steps);
+  const retrying = retryingStepOf(item);
+  const { error, stack } = retrying ? describeRecorded(retrying.failure!) : item;
   // As `from`, a bare name selects the latest step of that name in any branch.
   const latest = new Map(
     steps.flatMap((step) =>
@@ -51,17 +59,15 @@ export function detailsOf(
     stamp: stampOfItem(item),
     ...labelsOf(item),
     state: item.state,
-    attempts: item.attempts,
+    attempts: retrying?.failures ?? item.attempts,
     payload: truncate(payload?.text, lengthMax),
     encoding: payload?.encoding,
-    truncated: [payload?.text, item.result, item.error].some(
-      (text = '') => text.length > lengthMax,
-    ),
+    truncated: [payload?.text, item.result, error].some((text = '') => text.length > lengthMax),
     priority: item.priority ?? 0,
     group: item.group && nameOfWire(item.group),
     by: item.by,
-    error: truncate(item.error, lengthMax),
-    stack: item.stack,
+    error: truncate(error, lengthMax),
+    stack,
     progress: item.progress,
     result: truncate(item.result, lengthMax),
     failedStep: item.failedStep,
@@ -96,6 +102,12 @@ export function detailsOf(
     dueMs: item.state === 'running' || item.isSetAside ? undefined : wallMs(item.timerMs),
     nowMs,
   };
+}
+
+/** A step that has failed and will be tried again. The run itself has no error then, and has used no attempt. */
+function retryingStepOf({ state, steps = [] }: Described): Step | undefined {
+  if (isFinished(state)) return undefined;
+  return steps.findLast(({ endedMs, failure }) => endedMs === undefined && failure !== undefined);
 }
 
 /** Those whose start is recorded, and those that the worker has reported as slow. */

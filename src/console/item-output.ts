@@ -11,6 +11,13 @@ import { withStore } from './caller-store.ts';
 import { placeOf } from './item-action-calls.ts';
 import type { OutputChanges } from './queue-protocol.ts';
 
+/** Unwraps a token of streamed text: `{ text }`, or a model's `text-delta`. */
+function tokenIn(value: unknown): unknown {
+  const { type, text, delta } = Object(value);
+  if (type === 'text-delta') return text ?? delta;
+  return text !== undefined && Object.keys(Object(value)).length === 1 ? text : value;
+}
+
 export const itemOutput = withStore('read', async (fields, core): Promise<OutputChanges> => {
   const context = {
     ...placeOf(fields, core),
@@ -25,7 +32,10 @@ export const itemOutput = withStore('read', async (fields, core): Promise<Output
     for await (const event of follower.eventsIn(page)) {
       if (event.type === 'reset') changes.push({ writer: event.writer });
       if (event.type === 'chunk')
-        changes.push({ writer: event.writer, text: chunkText(event.value as StoredChunk) });
+        changes.push({
+          writer: event.writer,
+          text: chunkText(event.value as StoredChunk, tokenIn),
+        });
     }
     return { changes, cursor: follower.cursor, hasMore: page.value?.isCut === true };
   } catch (error) {

@@ -41,8 +41,18 @@ export async function searchItems(
     for (const item of value.items) {
       scanned++;
       const id = nameOfWire(item.id);
-      const { name, error, blob = -1, pushedMs } = item;
-      if (!matches({ id, name, error, value: blobs[blob], pushedMs: pushedMs! + offsetMs }))
+      const { name, error, stack, steps, blob = -1, pushedMs } = item;
+      if (
+        !matches({
+          id,
+          name,
+          error,
+          stack,
+          steps,
+          value: blobs[blob],
+          pushedMs: pushedMs! + offsetMs,
+        })
+      )
         continue;
       if (ids.push(id) >= limit) return { ids, scanned, next: entryOf(item as RecordItem) };
     }

@@ -40,7 +40,9 @@ export const jobCalls: DataCalls = {
   'job-history': withStore('read', async (fields, core): Promise<JobHistory> => {
     const name = fields.text('name');
     const { count } = await core.client.range(rangeRequest(namedKey('schedule-request', name)));
-    return { runs: await runsOf(core, name, {}), requested: count > 0 };
+    const [record] = (await core.client.range(rangeRequest(namedKey('schedule', name)))).kvs;
+    const running = record && jobOf('', decoder.decode(record.value))?.running;
+    return { runs: await runsOf(core, name, {}), requested: count > 0, running };
   }),
 
   'run-job': withStore('write', async (fields, core) => {

@@ -11,6 +11,7 @@ import type { KeyValue, PutRequest, TxnOperation } from '../mvcc/request.ts';
 import type { DataCalls, DataContext } from './call.ts';
 import type { Fields } from './fields.ts';
 import { treeLevel } from './key-tree.ts';
+import { stateAt } from './past-values.ts';
 import { type EditResult, type KeyState, shownBytesMax } from './protocol.ts';
 
 /** The page size of a key's history, and how much of each value it has. */
@@ -30,11 +31,10 @@ export const keyCalls: DataCalls = {
 
   key: {
     needs: 'read',
-    async run(fields, { kv, options }): Promise<{ readonly state: KeyState | null }> {
-      const revision = fields.integer('revision', 0);
-      const { kvs } = await kv.range(rangeRequest(fields.bytes('key'), { revision }), options);
+    async run(fields, context): Promise<{ readonly state: KeyState | null }> {
+      const found = await stateIn(context, fields.bytes('key'), fields.integer('revision', 0));
       const bytesMax = fields.flag('whole') ? Number.POSITIVE_INFINITY : shownBytesMax;
-      return { state: kvs[0] === undefined ? null : keyState(kvs[0], bytesMax) };
+      return { state: found === undefined ? null : keyState(found, bytesMax) };
     },
   },
 
@@ -66,11 +66,11 @@ export const keyCalls: DataCalls = {
     async run(fields, context) {
       const key = fields.bytes('key');
       const revision = fields.integer('revision');
-      const { kvs } = await context.kv.range(rangeRequest(key, { revision }), context.options);
-      if (kvs[0] === undefined) {
+      const found = await stateIn(context, key, revision);
+      if (found === undefined) {
         throw new QuorateError('key-not-found', `the key did not exist at revision ${revision}`);
       }
-      return edit(fields, context, putWithLease(fields, putRequest(key, kvs[0].value)));
+      return edit(fields, context, putWithLease(fields, putRequest(key, found.value)));
     },
   },
 
@@ -79,6 +79,9 @@ export const keyCalls: DataCalls = {
     run: (fields, context) => edit(fields, context, deleteRequest(fields.bytes('key'))),
   },
 };
+
+const stateIn = ({ kv, options }: DataContext, key: Uint8Array, revision: number) =>
+  stateAt((request) => kv.range(request, options), key, revision);
 
 /** An existing key keeps its lease; a new key may be attached to one. */
 function putWithLease(fields: Fields, request: PutRequest): PutRequest {

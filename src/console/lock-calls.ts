@@ -10,8 +10,9 @@ import type { KeySelection } from '../mvcc/leases.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import { nextSlice } from '../ports/sleep.ts';
-import { type ByteString, endOf, toBytes } from '../primitives/byte-string.ts';
+import { type ByteString, endOf, toBytes, toText } from '../primitives/byte-string.ts';
 import { permitsOf } from '../primitives/lock.ts';
+import { unescaped } from '../primitives/record-keys.ts';
 import { ContenderQueue } from '../store/locks/contender-queue.ts';
 import { type DataContext, ifDenied, type StoreCall, type StoreCallContext } from './call.ts';
 import type { Fields } from './fields.ts';
@@ -20,6 +21,8 @@ import { type Holder, type Lock, type Paged, rowsMax } from './protocol.ts';
 
 const ownPrefixes = ['quorate/lead/', 'quorate/lock/'] as const;
 const ownRange = { from: toBytes(ownPrefixes[0]), to: toBytes(endOf(ownPrefixes[1])) };
+/** The store's own elections. That of a job is shown with the job. */
+const internalName = /^quorate\/(schedule-lead|stored-schedule|outbox)\//;
 const keysPerSlice = 500;
 /** Counting locks reads their keys. With more of them, the total is the number of keys, as a bound. */
 const countedKeysMax = 2_500;
@@ -52,7 +55,13 @@ async function lockPage(
   context: DataContext,
   found: readonly Found[],
 ): Promise<Paged<Lock>> {
-  const prefixes = new Set(found.flatMap((each) => each.prefixes));
+  const wanted = searchedIn(fields);
+  const matches = (prefix: ByteString): boolean =>
+    unescaped(toText(prefix.slice(0, -1)).replace(/^quorate\/\w+\//, ''))
+      .toLowerCase()
+      .includes(wanted);
+  const all = found.flatMap((each) => each.prefixes);
+  const prefixes = new Set(wanted === '' ? all : all.filter(matches));
   const page = await pageOf(prefixes, fields, async (prefix) => {
     const lock = await lockOf(prefix.slice(0, -1), context);
     return lock.holders.total > 0 ? lock : undefined;
@@ -61,15 +70,17 @@ async function lockPage(
   return moreMax === 0 ? page : { ...page, total: prefixes.size + moreMax, totalIs: 'at-most' };
 }
 
+const searchedIn = (fields: Fields): string =>
+  (fields.optionalText('text') ?? '').trim().toLowerCase();
+
 function ownLocks(fields: Fields, context: DataContext): Promise<Found[]> {
-  const cursor = fields.optionalText('cursor');
-  return Promise.all(ownPrefixes.map((prefix) => locksUnder(prefix, cursor, context)));
+  return Promise.all(ownPrefixes.map((prefix) => locksUnder(prefix, fields, context)));
 }
 
-/** All locks under a prefix or, of very many, those that the page after `cursor` needs. */
+/** All locks under a prefix or, of very many, those that the request's page needs. A search needs all. */
 async function locksUnder(
   prefix: ByteString,
-  cursor: string | undefined,
+  fields: Fields,
   { kv, options, clock }: DataContext,
 ): Promise<Found> {
   const end = toBytes(endOf(prefix));
@@ -77,7 +88,8 @@ async function locksUnder(
     rangeRequest(toBytes(prefix), { end, countOnly: true }),
     options,
   );
-  const isCounted = count <= countedKeysMax;
+  const cursor = fields.optionalText('cursor');
+  const isCounted = count <= countedKeysMax || searchedIn(fields) !== '';
   const limit = isCounted ? keysPerSlice : rowsMax + 1;
   const found = new Set<ByteString>();
   let from = isCounted || cursor === undefined || cursor < prefix ? prefix : endOf(cursor);
@@ -103,9 +115,7 @@ async function leasedLocks(
   for (const lease of await kv.leases(options)) {
     for (const key of [undefined, ...kv.leaseKeys(lease, options, selection)]) {
       const name = key && lockNameOf({ key, lease });
-      // A job's election is shown with its job.
-      if (name !== undefined && !name.startsWith('quorate/schedule-lead/'))
-        prefixes.add(`${name}/`);
+      if (name !== undefined && !internalName.test(name)) prefixes.add(`${name}/`);
       if (++scanned % keysPerSlice === 0) await nextSlice(clock);
     }
   }
@@ -138,6 +148,7 @@ export async function lockOf(
       items: contenders.slice(held, held + waitersShownMax).map(holderOf),
       total: (more ? count : contenders.length) - held,
     },
+    permits: keys[0] !== undefined && statesPermits(keys[0]) ? permitsOf(keys[0]) : 1,
     isUncertain: name.startsWith('quorate/lock/') && !keys.every(statesPermits),
   };
 }

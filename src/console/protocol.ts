@@ -161,6 +161,8 @@ export interface Lock {
   readonly waiting: Listed<Holder>;
   /** Some keys state no permits, as those of release 0.8, so `waiting` may include holders. */
   readonly isUncertain: boolean;
+  /** How many may hold it at once, as its oldest holder states. */
+  readonly permits: number;
 }
 
 /** A scheduled job of `quorate/store`. Times are ISO 8601 strings. */
@@ -190,6 +192,7 @@ export interface JobHistory {
   }[];
   /** Whether a manual run is waiting to start. */
   readonly requested: boolean;
+  readonly running?: ScheduledJob['running'];
 }
 
 /** A typed state machine. Keys and values are JSON, in the format of an export. */
@@ -339,6 +342,8 @@ export interface Update {
 export interface Failure {
   readonly code: string;
   readonly message: string;
+  /** Absent if the call was refused, and has changed nothing. */
+  readonly maybeApplied?: boolean;
 }
 
 export type { SpaceUsage } from '../kv/space/usage.ts';

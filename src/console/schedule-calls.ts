@@ -13,13 +13,17 @@ const pageSchedules = 20;
 
 export const scheduleCalls: DataCalls = {
   'queue-schedules': withStore('read', async (fields, core): Promise<Paged<ScheduleSummary>> => {
-    const range = {
-      prefix: fields.optionalText('prefix') ?? '',
-      after: fields.optionalText('cursor'),
-      limit: pageSchedules + 1,
-    };
     const table = new ScheduleTable(core, fields.text('queue'));
-    const [page, total] = await Promise.all([table.page(range, {}), table.count(range.prefix)]);
+    const cursor = fields.optionalText('cursor');
+    const page: Awaited<ReturnType<ScheduleTable['page']>> = [];
+    let total = 0;
+    for (const prefix of await spellingsOf(table, fields.optionalText('prefix')?.trim() ?? '')) {
+      total += await table.count(prefix);
+      const after = cursor?.startsWith(prefix) ? cursor : undefined;
+      const limit = pageSchedules + 1 - page.length;
+      if (limit > 0 && (after !== undefined || prefix >= (cursor ?? '')))
+        page.push(...(await table.page({ prefix, after, limit }, {})));
+    }
     const items = page
       .slice(0, pageSchedules)
       .map(({ key, value }) => summaryOf(key, value, core.clock.wallMs()));
@@ -42,6 +46,18 @@ export const scheduleCalls: DataCalls = {
     return {};
   }),
 };
+
+/** The prefixes in use that differ from `typed` only in case, sorted. It needs no scan of the ids. */
+async function spellingsOf(table: ScheduleTable, typed: string): Promise<string[]> {
+  let found = [''];
+  for (const letter of typed) {
+    const cases = [...new Set([letter, letter.toLowerCase(), letter.toUpperCase()])];
+    const longer = found.flatMap((start) => cases.map((each) => start + each));
+    const counts = await Promise.all(longer.map((each) => cases.length === 1 || table.count(each)));
+    found = longer.filter((_, at) => counts[at]);
+  }
+  return found.sort();
+}
 
 /** It covers what `put()` sets, and so stays the same while the schedule pushes items. */
 const stampOfSchedule = ({ record, body }: Stored): string =>

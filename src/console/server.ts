@@ -199,6 +199,10 @@ const statuses: Partial<Readonly<Record<ErrorCode, number>>> = {
   'access-denied': 403,
   'too-many-requests': 429,
   'too-many-attempts': 429,
+  'lock-taken': 409,
+  'learner-not-ready': 409,
+  'not-enough-started-members': 409,
+  'unsafe-change': 409,
   'request-too-large': 413,
   'unknown-command': 404,
   'no-leader': 503,
@@ -221,6 +225,7 @@ function respondError(
   const failure: Failure = {
     code,
     message: error instanceof Error ? error.message : String(error),
+    ...((!isCoded || error.maybeApplied) && { maybeApplied: true }),
   };
   const status = isCoded ? (statuses[error.code] ?? (error.retryable ? 503 : 400)) : 500;
   respondJson(exchange, status, failure, headers);

@@ -42,11 +42,17 @@ export class Timeline {
         known = now;
       }),
     ];
-    let leader = 0n;
-    const stopLeadership = kv?.onLeadership(({ leaderId, term }) => {
-      if (leaderId === leader) return;
+    let leader: bigint | undefined;
+    let knownTerm = 0;
+    const stopLeadership = kv?.onLeadership(({ isLeader, leaderId, term }) => {
+      // The first leader that a member hears of may have been elected long before.
+      const sawElection = leader !== undefined && (isLeader || knownTerm > 0) && term > knownTerm;
+      const facts = { leader: String(leaderId), term };
+      if (leaderId === 0n && leader) this.#add('leader', 'lost', facts);
+      if (leaderId !== 0n && sawElection)
+        this.#add('leader', 'elected', { ...facts, leaderName: leaderNameOf(member) });
+      if (leaderId !== 0n) knownTerm = term;
       leader = leaderId;
-      this.#add('leader', leaderId === 0n ? 'lost' : 'elected', { leader: String(leaderId), term });
     });
     if (stopLeadership !== undefined) stops.push(stopLeadership);
     return () => {
@@ -83,6 +89,13 @@ export class Timeline {
     else if (this.#events.length >= eventsMax) this.#events.shift();
     this.#events.push({ atMs, kind, text, facts: fields, times });
   }
+}
+
+/** It is recorded with the event, because the member may be removed later. */
+function leaderNameOf(member: Member): string {
+  const group = member.engine.system.state.groups.find(({ name }) => name === 'kv');
+  const leader = group && member.engine.replica(group.id)?.raft.core.leader;
+  return member.members().find(({ id }) => id === leader)?.name ?? '';
 }
 
 /** Converts the first few log fields to JSON primitives. */

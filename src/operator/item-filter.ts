@@ -1,8 +1,9 @@
 /** Selects queue items, for the console's search and `quorate queue items`. */
 import { keyText } from '../store/backends/key-layout.ts';
+import { describeRecorded } from '../store/items/recorded-failure.ts';
 
 export interface ItemFilter {
-  /** Part of the id, the name, the payload or the last error. Case and outer spaces do not matter. */
+  /** Part of the id, the name, the payload, or an error of the item or a step, with its causes. Case and outer spaces do not matter. */
   readonly text?: string | undefined;
   /** The item was pushed at or after `sinceMs`, and before `untilMs`. */
   readonly sinceMs?: number | undefined;
@@ -13,6 +14,8 @@ interface Searched {
   readonly id: string;
   readonly name?: string | undefined;
   readonly error: string | undefined;
+  readonly stack: string | undefined;
+  readonly steps: readonly { readonly failure?: string | undefined }[] | undefined;
   readonly value: Uint8Array | undefined;
   /** Undefined on plain etcd, where no item is within a time range. */
   readonly pushedMs: number | undefined;
@@ -26,12 +29,16 @@ export function matcherOf({
   const wanted = text.trim();
   const forms = new Set([wanted, ...jsonFormsOf(wanted)]);
   const pattern = new RegExp(Array.from(forms, (form) => RegExp.escape(form)).join('|'), 'iu');
-  return ({ id, name = '', error = '', value, pushedMs = Number.NaN }) =>
+  // Without the stack's frames, whose paths would match in every failed item.
+  const isIn = ({ error = '', stack = '' }: Pick<Searched, 'error' | 'stack'>): boolean =>
+    pattern.test(error) || pattern.test(stack.replace(/^ +at .*/gm, ''));
+  return ({ id, name = '', error, stack, steps = [], value, pushedMs = Number.NaN }) =>
     (sinceMs === undefined || pushedMs >= sinceMs) &&
     (untilMs === undefined || pushedMs < untilMs) &&
     (pattern.test(id) ||
       pattern.test(name) ||
-      pattern.test(error) ||
+      isIn({ error, stack }) ||
+      steps.some(({ failure }) => failure !== undefined && isIn(describeRecorded(failure))) ||
       (value !== undefined && pattern.test(keyText(value))));
 }
 

@@ -23,15 +23,22 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
   }
 }
 
-/** A JSON string's text, a line for other JSON or for base64, and raw or other text as it is. */
-export function chunkText({ bytes, isRaw }: StoredChunk): string {
+/**
+ * A JSON string's text, a line for other JSON or for base64, and raw or other text as it is.
+ * @param textIn finds the text that a JSON value only wraps
+ */
+export function chunkText(
+  { bytes, isRaw }: StoredChunk,
+  textIn = (value: unknown) => value,
+): string {
   const { encoding, text } = payloadOf(bytes);
   if (encoding === 'base64') return `base64:${text}\n`;
   if (isRaw) return text;
   try {
     const value: unknown = JSON.parse(text);
     if (JSON.stringify(value) !== text) return text;
-    return typeof value === 'string' ? value : `${text}\n`;
+    const inner = textIn(value);
+    return typeof inner === 'string' ? inner : `${text}\n`;
   } catch {
     return text;
   }

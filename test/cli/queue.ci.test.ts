@@ -49,6 +49,13 @@ test.each(['embedded', 'server'] as const)(
     expect(await json('queue items orders failed --search stock --limit 110')).toHaveLength(110);
     for (const filter of ['--search nothing', '--until 1h', '--since 2999-01-01'])
       expect(await json(`queue items orders failed ${filter}`)).toEqual([]);
+    const flow = store.workflow('calls', undefined, { retryMs: 3_600_000 });
+    const refused = new Error('fetch failed', { cause: { code: 'ECONNREFUSED' } });
+    void flow.work((_, run) => run.step('call', () => Promise.reject(refused)));
+    await flow.push(0, { id: 'a' });
+    await expect.poll(async () => (await flow.counts()).delayed, { timeout: 30_000 }).toBe(1);
+    expect(await json('queue items calls --search econnrefused')).toMatchObject([{ id: 'a' }]);
+    expect(await json('queue items calls --search queue.ci.test')).toEqual([]);
     await fails('queue items orders --since 2027-13-01', 'invalid-config');
     expect(await json('queue show orders id/0')).toMatchObject({
       payload: JSON.stringify({ markup }),

@@ -1,5 +1,6 @@
 /** The console's calls that search, page and change a store's items. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { allFeatures } from '../../src/base/features.ts';
 import type { ItemPage, SearchSlice } from '../../src/console/queue-protocol.ts';
 import { readsAtOnceMax } from '../../src/console/server.ts';
 import { machine } from '../../src/index.ts';
@@ -7,6 +8,7 @@ import { cancelItem } from '../../src/primitives/queue/manage.ts';
 import { ScheduleTable } from '../../src/store/stored-schedules/table.ts';
 import { memoryStore } from '../../src/store.ts';
 import { until } from '../processes/waiting.ts';
+import { rig } from '../store/support/rig.ts';
 import { call, failedQueue, mount } from './queue-fixtures.ts';
 
 async function open() {
@@ -121,16 +123,43 @@ test('a search finds part of an id, name, payload or error, within a time, and c
   expect([await search({ sinceMs: after }), await search({ untilMs: before })]).toEqual([[], []]);
 });
 
-test('Run now leaves the backoff of a step alone, and says why', async () => {
-  const { store, ask, page } = await open();
+test("Run now says why it cannot end a step's backoff before the release level", async () => {
+  const { store, cluster, pass } = rig();
+  cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.10'));
+  const url = await mount(store);
   const flow = store.workflow('q');
   const failing = () => Promise.reject(new Error('bad'));
   void flow.work((_, run) => run.step('s', failing, { attempts: 2, retryMs: 3_600_000 }));
   await flow.push(0, { id: 'a' });
-  await until('the backoff', async () => (await flow.counts()).delayed === 1);
-  const seen = (await page('delayed')).items[0]!.stamp;
-  const { message } = await ask('change-item', { id: 'a', action: 'run-now', seen });
-  expect(message).toContain('waits between its steps');
+  await pass(5_000);
+  expect(await call(url, 'change-item', { queue: 'q', id: 'a', action: 'run-now' })).toEqual({
+    code: 'native-store-required',
+    message: expect.stringContaining("cannot use Run now in a step's backoff yet"),
+  });
+});
+
+test('a thrown object is shown by its fields, without nested ones', async () => {
+  const { queue, page } = await open();
+  void queue.work(() => Promise.reject({ status: 429, headers: { cookie: 'secret' } }));
+  await queue.result(await queue.push(0, { attempts: 1 })).catch(() => {});
+  expect((await page('failed')).items[0]!.error).toBe('{ status: 429, headers: … }');
+});
+
+test('the search of schedules ignores case and outer spaces, on every page', async () => {
+  const { queue, ask } = await open();
+  const ids = ['Ab', 'aB', 'ab'].flatMap((start) =>
+    Array.from({ length: 15 }, (_, at) => `${start}${10 + at}`),
+  );
+  for (const id of [...ids, 'ac']) await queue.schedules.put(id, 1, { cron: '0 9 * * 1' });
+  const found = [];
+  let cursor: unknown;
+  do {
+    const { items, next, total } = await ask('queue-schedules', { prefix: 'AB ', cursor });
+    expect(total).toBe(45);
+    found.push(...(items as { id: string }[]).map(({ id }) => id));
+    cursor = next;
+  } while (cursor !== undefined);
+  expect(found).toEqual(ids);
 });
 
 test('jobs and machines have pages', async () => {

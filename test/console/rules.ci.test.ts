@@ -132,8 +132,8 @@ describe('an action changes what its dialog showed', () => {
     await button(page, 'Discard all').click();
     await page.getByRole('heading', { name: 'Discard 1 failed item in changed?' }).waitFor();
     await page.goto(cluster.page('queues?queue=chagned'));
-    await page.getByText('No such queue').waitFor();
-    expect(await page.getByRole('main').getByRole('button').count()).toBe(0);
+    await page.getByText('has had no item yet').waitFor();
+    expect(await page.getByRole('main').getByRole('button').allInnerTexts()).toEqual(['New item']);
     expect(await queue.counts()).toMatchObject({ failed: 1 });
   });
 });

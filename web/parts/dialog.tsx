@@ -11,6 +11,7 @@ import { session, visit } from '../state/session.ts';
 import { actionProblemText } from '../words/problems.ts';
 import { words } from '../words/words.ts';
 import { Notice } from './basics.tsx';
+import { showToast } from './toast.tsx';
 
 export interface DialogProps {
   readonly title: string;
@@ -76,18 +77,25 @@ export function Dialog(props: DialogProps) {
   useLayoutEffect(() => {
     if (done) hasDialogDraft.value = false;
   }, [Boolean(done)]);
+  // A field loses the focus while it is disabled.
+  const focused = useRef<HTMLElement | null>(null);
+  useLayoutEffect(() => {
+    if (!isBusy) focused.current?.focus();
+  }, [isBusy]);
   const onEscape = (): void => {
     if (current.value === own && hasAccess && !closeUnlessTyped()) dialog.current!.showModal();
   };
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isBusy) return;
+    focused.current = document.activeElement as HTMLElement | null;
     setBusy(true);
     setProblem('');
     try {
       if ((await run()) !== 'stay' && current.value === own) close();
     } catch (error) {
-      setProblem(actionProblemText(error));
+      if (current.value === own) setProblem(actionProblemText(error));
+      else showToast(`${title} ${actionProblemText(error)}`);
     }
     setBusy(false);
     refresh();
@@ -99,11 +107,14 @@ export function Dialog(props: DialogProps) {
     <dialog ref={dialog} class="dialog" aria-label={title} onClose={onEscape}>
       <form onSubmit={(event) => void submit(event)} onInput={onInput}>
         <h2>{title}</h2>
-        {done || children}
+        <fieldset role="none" disabled={isBusy}>
+          {done || children}
+        </fieldset>
+        {isBusy && <Notice>{text.actionPending}</Notice>}
         {problem !== '' && <Notice kind="bad">{problem}</Notice>}
         <div class="ending">
-          <button type="button" class="button" onClick={close}>
-            {done ? text.close : (props.dismiss ?? text.cancel)}
+          <button type="button" class="button" onClick={isBusy ? closeUnlessTyped : close}>
+            {done || isBusy ? text.close : (props.dismiss ?? text.cancel)}
           </button>
           {!done && (
             <button

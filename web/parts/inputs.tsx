@@ -58,6 +58,20 @@ export function TextArea({ label, value, change, rows }: FieldProps & { readonly
   );
 }
 
+/** A field next to a heading that filters the list below it. */
+export function FilterField({ label, change }: Pick<FieldProps, 'label' | 'change'>) {
+  return (
+    <input
+      class="input"
+      type="search"
+      autocomplete="off"
+      aria-label={label}
+      placeholder={label}
+      onInput={(event) => change(event.currentTarget.value.trim())}
+    />
+  );
+}
+
 export function Check({
   label,
   checked,

@@ -32,6 +32,11 @@ export function textOf(bytes: Uint8Array): string | undefined {
  * that are not text or show nothing, and `\\` for a backslash.
  */
 export function lineOf(bytes: Uint8Array): string {
+  // A browser shows no space at either end, and only one of several.
+  return escaped(bytes).replace(/^ | $|(?<= ) |(?! )\p{Zs}/gu, escapeOf);
+}
+
+function escaped(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text !== undefined) return text.replace(/[\\\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escapeOf);
   return Array.from(bytes, (byte) =>

@@ -11,6 +11,7 @@ export interface KeyDraft {
   readonly form: ValueForm;
   /** Undefined until something is typed. */
   readonly typed?: string;
+  readonly isSaving?: boolean;
 }
 
 export const keyDrafts = signal<ReadonlyMap<Base64, KeyDraft>>(new Map());

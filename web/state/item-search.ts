@@ -1,5 +1,5 @@
 /** Drives the search of a queue, slice by slice and state by state, until a page of items is found. */
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import {
   type ItemSummary,
   pageItems,
@@ -8,7 +8,7 @@ import {
 } from '../../src/console/queue-protocol.ts';
 import type { ItemFilter } from '../../src/operator/item-filter.ts';
 import { type ItemState, itemStates } from '../../src/primitives/queue/lifecycle.ts';
-import { goTo } from './route.ts';
+import { goTo, route } from './route.ts';
 import { call } from './server.ts';
 
 export interface Search {
@@ -26,7 +26,24 @@ export interface Search {
   readonly problem?: unknown;
 }
 
-export function newSearch({ counts }: QueueSummary, filter: ItemFilter): Search {
+/** The search form's fields, as they are typed. The URL holds them, so that a reload keeps the search. */
+export type SearchFields = Readonly<Partial<Record<'search' | 'since' | 'until', string>>>;
+
+export function searchFieldsIn(
+  source: URLSearchParams | FormData = route.value.details,
+): SearchFields {
+  const entries = ['search', 'since', 'until'].map((name) => [name, source.get(name)]);
+  return Object.fromEntries(entries.filter(([, value]) => value));
+}
+
+function newSearch({ counts }: QueueSummary, fields: SearchFields): Search | undefined {
+  if (Object.keys(fields).length === 0) return undefined;
+  const timeOf = (typed = '') => Date.parse(typed) || undefined;
+  const filter = {
+    text: fields.search ?? '',
+    sinceMs: timeOf(fields.since),
+    untilMs: timeOf(fields.until),
+  };
   const total = itemStates.reduce((sum, state) => sum + counts[state], 0);
   // In the order in which items move, so that the scan still meets most of those that do.
   const states = [
@@ -41,14 +58,12 @@ export function newSearch({ counts }: QueueSummary, filter: ItemFilter): Search 
   return { filter, phase: 'starting', states, scanned: 0, total, ids: [], earlier: 0 };
 }
 
-export function continued(search: Search): Search {
-  const { ids, earlier } = search;
-  const page = ids.length < pageItems ? {} : { ids: [], earlier: earlier + ids.length };
-  return { ...search, ...page, phase: 'running', problem: undefined };
-}
-
-export function useSearch(queue: string) {
+/** Runs the search that the URL names. */
+export function useSearch(summary: QueueSummary) {
+  const queue = summary.name;
   const [search, setSearch] = useState<Search>();
+  const restart = (): void => setSearch(newSearch(summary, searchFieldsIn()));
+  useLayoutEffect(restart, [JSON.stringify(searchFieldsIn())]);
   useEffect(() => {
     if (search?.phase !== 'starting' && search?.phase !== 'running') return;
     const stop = new AbortController();
@@ -57,7 +72,7 @@ export function useSearch(queue: string) {
       .then((next) => stop.signal.aborted || setSearch(next));
     return () => stop.abort();
   }, [search]);
-  return [search, setSearch] as const;
+  return { search, setSearch, restart };
 }
 
 /** An id needs no scan. */
@@ -66,28 +81,34 @@ async function openExactId(queue: string, search: Search, signal: AbortSignal): 
   const isId = (id: string): boolean => id !== '' && new TextEncoder().encode(id).length <= 1_024;
   const items = [text, text.trim()].filter(isId).map((id) => ({ id }));
   const [item] = await call<ItemSummary[]>('found-items', { queue, items }, signal);
-  if (item !== undefined) goTo('queues', { queue, state: item.state, id: item.id });
+  if (item !== undefined && !signal.aborted)
+    goTo('queues', { queue, state: item.state, id: item.id, ...searchFieldsIn() });
   return { ...search, phase: 'running' };
 }
 
 async function scanSlice(queue: string, search: Search, signal: AbortSignal): Promise<Search> {
   const { filter, cursor } = search;
+  const isFull = search.ids.length >= pageItems;
   const fields = {
     queue,
     ...filter,
     state: search.states[0],
     cursor,
-    limit: pageItems - search.ids.length,
+    limit: isFull ? pageItems : pageItems - search.ids.length,
   };
   const slice = await call<SearchSlice>('search-items', fields, signal);
-  const ids = [...new Set([...search.ids, ...slice.ids])];
+  // A full page stays until there is a match for the next one.
+  const turnsPage = isFull && slice.ids.length > 0;
+  const ids = [...new Set([...(turnsPage ? [] : search.ids), ...slice.ids])];
+  const goesOn = ids.length < pageItems || slice.ids.length === 0;
   const states = search.states.slice(slice.next === undefined ? 1 : 0);
-  const phase = states.length === 0 ? 'ended' : ids.length < pageItems ? 'running' : 'paused';
+  const phase = states.length === 0 ? 'ended' : goesOn ? 'running' : 'paused';
   return {
     ...search,
     phase,
     states,
     ids,
+    earlier: search.earlier + (turnsPage ? search.ids.length : 0),
     cursor: slice.next,
     scanned: search.scanned + slice.scanned,
   };

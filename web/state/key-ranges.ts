@@ -43,7 +43,13 @@ const writable = computed(() =>
 /** Whether the user may change a key or all of a range. Without one, whether they may change any key. */
 export function mayChange(range?: Base64 | EtcdRange): boolean {
   if (mayAdminister.value || !mayWrite.value) return mayWrite.value;
-  if (range === undefined) return writable.value.length > 0;
+  if (range === undefined) {
+    // An edit compares the key's revision, so it also needs the permission to read.
+    const reads = session.value!.user!.permissions.filter(({ type }) => type !== 'write');
+    const startIn = (some: readonly EtcdRange[], others: readonly EtcdRange[]): boolean =>
+      some.some(({ key }) => covers(others, { key: key || noEnd, end: '' }));
+    return startIn(reads, writable.value) || startIn(writable.value, reads);
+  }
   return covers(writable.value, typeof range === 'string' ? { key: range, end: '' } : range);
 }
 
@@ -54,7 +60,7 @@ export function mayChangeNamed(kind: NamedKind, name: string, suffix = '/'): boo
   return mayChange(suffix === '' ? key.toBase64() : rangeOfPrefix(key));
 }
 
-function covers(ranges: readonly EtcdRange[], wanted: EtcdRange): boolean {
+export function covers(ranges: readonly EtcdRange[], wanted: EtcdRange): boolean {
   const intervalOf = ({ key, end }: EtcdRange) => keyInterval(bytesOf(key), bytesOf(end));
   return new KeyIntervals(ranges.flatMap((each) => intervalOf(each) ?? [])).covers(
     intervalOf(wanted)!,

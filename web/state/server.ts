@@ -5,6 +5,7 @@ import {
   sessionHeader,
   wrongCallType,
 } from '../../src/console/protocol.ts';
+import { isJson } from './value-forms.ts';
 
 const tokenStorageKey = 'quorate-token';
 /** During a deploy, a load balancer sends some calls to replicas of another release. */
@@ -15,9 +16,12 @@ export class CallError extends Error {
   readonly code: string;
   /** Whether the member, or a proxy in front of it, is unavailable. */
   readonly isTemporary: boolean;
+  /** False if the call was refused. */
+  readonly maybeApplied: boolean;
 
-  constructor({ code, message }: Failure, status = 0) {
+  constructor({ code, message, maybeApplied = false }: Failure, status = 0) {
     super(message);
+    this.maybeApplied = maybeApplied;
     this.code = code;
     this.isTemporary = code === 'unreachable' || [429, 502, 503, 504].includes(status);
   }
@@ -27,6 +31,9 @@ export class CallError extends Error {
     return ['user-name-empty', 'invalid-auth-token'].includes(this.code);
   }
 }
+
+const unreachable = (error: unknown): CallError =>
+  new CallError({ code: 'unreachable', message: String(error), maybeApplied: true });
 
 export const storedToken = (): string => sessionStorage.getItem(tokenStorageKey) ?? '';
 
@@ -48,7 +55,7 @@ export async function request(
   const init = { method: 'POST', headers, body: JSON.stringify(fields), signal: signal ?? null };
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const response = await fetch(`api/${name}`, init).catch((error: unknown) => {
-      throw new CallError({ code: 'unreachable', message: String(error) });
+      throw unreachable(error);
     });
     if (response.ok) return response;
     const failure = await failureOf(response);
@@ -59,15 +66,13 @@ export async function request(
 
 async function failureOf(response: Response): Promise<Failure> {
   const text = await response.text().catch(String);
-  try {
-    return JSON.parse(text) as Failure;
-  } catch {
-    // The response came from a proxy or a request guard, not from the API.
-    const { status, statusText } = response;
-    const isPage = text.trimStart().startsWith('<');
-    const message = isPage ? `A proxy responded: ${status} ${statusText}` : text;
-    return { code: `http-${status}`, message: message.trim() };
-  }
+  const parsed: Partial<Failure> = isJson(text) ? Object(JSON.parse(text)) : {};
+  if (typeof parsed.code === 'string') return parsed as Failure;
+  // The response came from a proxy or a request guard, not from the API.
+  const { status, statusText } = response;
+  const isPage = text.trimStart().startsWith('<');
+  const message = isPage ? `A proxy responded: ${status} ${statusText}` : (parsed.message ?? text);
+  return { code: `http-${status}`, message: String(message).trim(), maybeApplied: status >= 500 };
 }
 
 /** Sends a non-streaming request and parses its JSON response. */
@@ -80,6 +85,6 @@ export async function call<Result>(
   try {
     return (await response.json()) as Result;
   } catch (error) {
-    throw new CallError({ code: 'unreachable', message: String(error) });
+    throw unreachable(error);
   }
 }

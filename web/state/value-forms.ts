@@ -59,7 +59,12 @@ export function typedValue(typed: string, form: ValueForm, before: Uint8Array): 
     }
     if (old === '' || isCompactJson(old)) return new TextEncoder().encode(tokensOf(typed).join(''));
   }
-  const lines = withEndings(editableText(before, 'text'), typed, old.match(lineEnd) ?? []);
+  // A copy of the displayed value brings the mark along.
+  const own =
+    old.startsWith(mark) && !old.startsWith(mark, 1) && typed.startsWith(mark)
+      ? typed.slice(1)
+      : typed;
+  const lines = withEndings(editableText(before, 'text'), own, old.match(lineEnd) ?? []);
   return new TextEncoder().encode((old.startsWith(mark) ? mark : '') + lines);
 }
 
@@ -90,7 +95,7 @@ function tokensOf(text: string): string[] {
   return text.match(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
 }
 
-function isJson(text: string): boolean {
+export function isJson(text: string): boolean {
   try {
     JSON.parse(text);
     return true;

@@ -69,12 +69,16 @@ export function GrantPermission({ name }: { readonly name: string }) {
   const text = words.value;
   const [type, chooseType] = useState<KeyPermission['type']>('read-write');
   const [isPrefix, setPrefix] = useState(true);
-  const [bytes, keyField] = useKeyField(text.key, { required: !isPrefix });
+  const [bytes, keyField] = useKeyField(text.key);
+  const [isAll, setAll] = useState(false);
   const run = async (): Promise<void> => {
     const range = isPrefix ? rangeOfPrefix(bytes) : { key: bytes.toBase64(), end: '' };
-    // An empty key means all keys, so start at the lowest one, a zero byte.
-    const first = range.key === '' ? { ...range, key: 'AA==' } : range;
-    await call('grant-permission', { name, type, ...first });
+    // All keys start at the lowest one, a zero byte.
+    await call('grant-permission', {
+      name,
+      type,
+      ...(isAll ? { key: 'AA==', end: 'AA==' } : range),
+    });
   };
   return (
     <Dialog title={text.allowTo(name)} action={text.allow} run={run}>
@@ -86,8 +90,9 @@ export function GrantPermission({ name }: { readonly name: string }) {
         chosen={type}
         choose={chooseType}
       />
-      {keyField}
-      <Check label={text.withPrefix} checked={isPrefix} change={setPrefix} />
+      {!isAll && keyField}
+      {!isAll && <Check label={text.withPrefix} checked={isPrefix} change={setPrefix} />}
+      <Check label={text.wholeStore} checked={isAll} change={setAll} />
     </Dialog>
   );
 }

@@ -51,7 +51,10 @@ export function JobRuns({ name }: { readonly name: string }) {
     >
       <QueryProblem problem={problem} />
       {value?.requested && <Notice>{text.runRequested}</Notice>}
-      {value?.runs.length === 0 && <p class="empty">{text.noRuns}</p>}
+      {value?.running && <Notice>{text.runInProgress(value.running.by)}</Notice>}
+      {value?.runs.length === 0 && !value.running && !value.requested && (
+        <p class="empty">{text.noRuns}</p>
+      )}
       {rows.length > 0 && <Table columns={titles.map((title) => ({ title }))} rows={rows} />}
     </Section>
   );

@@ -3,8 +3,9 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { EditResult, KeyState } from '../../src/console/protocol.ts';
 import { Notice } from '../parts/basics.tsx';
 import { Difference } from '../parts/difference.tsx';
+import { showToast } from '../parts/toast.tsx';
 import { bytesOf } from '../state/bytes.ts';
-import { type KeyDraft, setKeyDraft } from '../state/drafts.ts';
+import { type KeyDraft, keyDrafts, setKeyDraft } from '../state/drafts.ts';
 import { refresh } from '../state/live.ts';
 import { call } from '../state/server.ts';
 import { editableText, typedValue } from '../state/value-forms.ts';
@@ -13,7 +14,7 @@ import { words } from '../words/words.ts';
 
 export function KeyEditor({ draft }: { readonly draft: KeyDraft }) {
   const text = words.value;
-  const { base, form } = draft;
+  const { base, form, isSaving = false } = draft;
   const { key, modRevision } = base;
   const typed = draft.typed ?? editableText(bytesOf(base.value), form);
   const [conflict, setConflict] = useState<{ theirs: KeyState | undefined; mine: Uint8Array }>();
@@ -21,23 +22,37 @@ export function KeyEditor({ draft }: { readonly draft: KeyDraft }) {
   const area = useRef<HTMLTextAreaElement>(null);
   useEffect(() => area.current?.focus(), []);
   const close = (): void => setKeyDraft(key, undefined);
+  /** The draft can be edited, and this editor be left, while a save is pending. */
+  const amend = (change: Partial<KeyDraft>): void => {
+    const latest = keyDrafts.value.get(key);
+    if (latest !== undefined) setKeyDraft(key, { ...latest, ...change });
+  };
   const save = async (event: Event): Promise<void> => {
     event.preventDefault();
+    if (isSaving) return;
     setProblem('');
+    showToast('');
+    amend({ isSaving: true });
     try {
       const mine = typedValue(typed, form, bytesOf(base.value));
-      const result = await call<EditResult>('put', { key, value: mine.toBase64(), modRevision });
-      if (result.done) close();
-      else setConflict({ theirs: result.now, mine });
+      const value = mine.toBase64();
+      const result = await call<EditResult>('put', { key, value, modRevision });
+      if (!result.done) setConflict({ theirs: result.now, mine });
+      else if ((keyDrafts.value.get(key)?.typed ?? typed) === typed) close();
+      else {
+        amend({ base: { ...base, value, valueBytes: mine.length, modRevision: result.revision } });
+        showToast(text.savedEarlier);
+      }
     } catch (error) {
       setProblem(actionProblemText(error));
     }
+    amend({ isSaving: false });
     refresh();
   };
   const keepMine = (): void => {
     // Adopt the other writer's revision, so that the next save overwrites it.
     const adopted = { ...base, modRevision: conflict?.theirs?.modRevision ?? 0 };
-    setKeyDraft(key, { ...draft, base: adopted });
+    amend({ base: adopted });
     setConflict(undefined);
   };
   return (
@@ -49,7 +64,7 @@ export function KeyEditor({ draft }: { readonly draft: KeyDraft }) {
         spellcheck={false}
         rows={Math.min(28, Math.max(8, typed.split('\n').length + 1))}
         value={typed}
-        onInput={(event) => setKeyDraft(key, { ...draft, typed: event.currentTarget.value })}
+        onInput={(event) => amend({ typed: event.currentTarget.value })}
       />
       {problem !== '' && <Notice kind="bad">{problem}</Notice>}
       {conflict && <Conflict isDeleted={!conflict.theirs} keepMine={keepMine} takeTheirs={close} />}
@@ -57,12 +72,18 @@ export function KeyEditor({ draft }: { readonly draft: KeyDraft }) {
         <Difference before={bytesOf(conflict.theirs.value)} after={conflict.mine} />
       )}
       <div class="tools">
-        <button type="submit" class="button main" disabled={conflict !== undefined}>
+        <button
+          type="submit"
+          class="button main"
+          disabled={conflict !== undefined}
+          aria-disabled={isSaving}
+        >
           {text.save}
         </button>
-        <button type="button" class="button" onClick={close}>
+        <button type="button" class="button" disabled={isSaving} onClick={close}>
           {text.cancel}
         </button>
+        {isSaving && <output class="soft">{text.noResponse}</output>}
       </div>
     </form>
   );

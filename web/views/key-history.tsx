@@ -133,17 +133,6 @@ function WholeDifference({ before, after }: { before: KeyState | undefined; afte
 async function wholeValue(state: KeyState | undefined, signal: AbortSignal): Promise<Uint8Array> {
   const value = bytesOf(state?.value ?? '');
   if (state === undefined || value.length === state.valueBytes) return value;
-  const read = async (revision: number) =>
-    (
-      await call<{ state: KeyState | null }>(
-        'key',
-        { key: state.key, revision, whole: true },
-        signal,
-      )
-    ).state;
-  // The current value outlasts the compaction of its revision.
-  const current = await read(0);
-  const found =
-    current?.modRevision === state.modRevision ? current : await read(state.modRevision);
-  return bytesOf(found!.value);
+  const fields = { key: state.key, revision: state.modRevision, whole: true };
+  return bytesOf((await call<{ state: KeyState }>('key', fields, signal)).state.value);
 }

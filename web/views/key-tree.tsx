@@ -1,9 +1,11 @@
 /** The key tree, with lazily loaded folders and arrow-key navigation. */
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { compareBytes } from '../../src/base/compare-bytes.ts';
 import type { TreeLevel, TreeNode } from '../../src/console/protocol.ts';
 import { QueryProblem } from '../parts/query-problem.tsx';
 import { bytesOf, bytesOfLine, lineOf } from '../state/bytes.ts';
 import {
+  covers,
   type EtcdRange,
   overlapOf,
   prefixOf,
@@ -65,6 +67,7 @@ function Level({ prefix, range, depth }: LevelProps) {
     (left, node) => left - (node.kind === 'key' ? 1 : node.keys),
     pages![0]!.keys,
   );
+  const [chosen, next] = [selectedKeyIn(prefix, range), pages!.at(-1)!.next];
   return (
     <>
       {nodes.map((node) => (
@@ -80,6 +83,9 @@ function Level({ prefix, range, depth }: LevelProps) {
         <button type="button" class="button plain" onClick={more}>
           {text.more} <span class="soft">{text.keysLeft(numberText(keysLeft))}</span>
         </button>
+      )}
+      {chosen && next !== undefined && compareBytes(chosen, bytesOf(next)) >= 0 && (
+        <Leaf name={lineOf(chosen.subarray(prefix.length))} path={chosen} depth={depth} />
       )}
     </>
   );
@@ -101,7 +107,11 @@ function Folder({
   depth,
   keys,
 }: LevelProps & { readonly name: string; readonly keys?: number }) {
-  const [isOpen, setOpen] = useState(() => containsSelectedKey(prefix));
+  const chosen = prefix.length > 0 ? selectedKeyIn(prefix, range)?.toBase64() : undefined;
+  const [isOpen, setOpen] = useState(chosen !== undefined);
+  useEffect(() => {
+    if (chosen !== undefined) setOpen(true);
+  }, [chosen]);
   return (
     <>
       <button
@@ -125,10 +135,14 @@ function Folder({
   );
 }
 
-/** Whether the folder contains the key in the URL, so that a link reveals that key in the tree. */
-function containsSelectedKey(prefix: Uint8Array): boolean {
-  const chosen = route.value.details.get('key');
-  return chosen !== null && prefix.length > 0 && startsWith(bytesOfLine(chosen), prefix);
+/** The key in the URL, if the folder contains it. A link and "Go to a key" reveal that key in the tree. */
+function selectedKeyIn(prefix: Uint8Array, range: EtcdRange): Uint8Array | undefined {
+  const key = bytesOfLine(route.value.details.get('key') ?? '');
+  const isInside = key.length > 0 && startsWith(key, prefix);
+  return isInside &&
+    covers([{ ...range, key: range.key || 'AA==' }], { key: key.toBase64(), end: '' })
+    ? key
+    : undefined;
 }
 
 function Leaf({
@@ -142,8 +156,13 @@ function Leaf({
 }) {
   const line = lineOf(path);
   const isChosen = route.value.details.get('key') === line;
+  const button = useRef<HTMLButtonElement>(null);
+  useEffect(() => {
+    if (isChosen) button.current?.scrollIntoView({ block: 'nearest' });
+  }, [isChosen]);
   return (
     <button
+      ref={button}
       type="button"
       role="treeitem"
       class="node"

@@ -1,6 +1,8 @@
 /** The view of locks, elections, scheduled jobs and leases. */
+import { useState } from 'preact/hooks';
 import type { LeaseState, Lock, Paged, ScheduledJob } from '../../src/console/protocol.ts';
 import { Section } from '../parts/basics.tsx';
+import { FilterField } from '../parts/inputs.tsx';
 import { Pages, usePages } from '../parts/pages.tsx';
 import { hasMember } from '../state/live.ts';
 import { route } from '../state/route.ts';
@@ -24,10 +26,19 @@ export function Locks() {
 
 function LockList() {
   const text = words.value;
+  const [wanted, setWanted] = useState('');
+  const locks = usePages<Paged<Lock>>('locks', { text: wanted || undefined });
+  const find = (typed: string): void => {
+    setWanted(typed);
+    locks.setCursors([]);
+  };
   return (
-    <Section title={text.locksAndElections}>
-      <Pages pages={usePages<Paged<Lock>>('locks')} empty={text.noLocks}>
-        {(locks) => <LocksTable locks={locks} />}
+    <Section
+      title={text.locksAndElections}
+      tools={<FilterField label={text.findLock} change={find} />}
+    >
+      <Pages pages={locks} empty={wanted ? text.noLockMatches : text.noLocks}>
+        {(items) => <LocksTable locks={items} />}
       </Pages>
     </Section>
   );

@@ -58,6 +58,7 @@ export function Login() {
       <button class="button main" type="submit" aria-disabled={isBusy}>
         {text.logIn}
       </button>
+      {isBusy && <output class="soft">{text.noResponse}</output>}
     </form>
   );
 }

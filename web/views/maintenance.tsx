@@ -26,7 +26,7 @@ export function MaintenanceTools() {
   return (
     <>
       <button type="button" class="button" disabled={isSaving} onClick={() => void save()}>
-        {text.takeSnapshot}
+        {isSaving ? text.loading : text.takeSnapshot}
       </button>
       <DialogButton label={text.compact}>
         <Compact />

@@ -34,9 +34,8 @@ function isFirstReport(): (entry: { readonly event: TimelineEvent }) => boolean 
     if (kind !== 'leader' && kind !== 'members') return true;
     const what = `${text} ${facts.term ?? ''} ${facts.name ?? ''}`;
     const isNew = !known.has(what);
-    // Forget earlier events on a membership change, so that a member's rejoin is not seen as a
-    // duplicate.
-    if (kind === 'members') known.clear();
+    // A member can join again after its removal.
+    if (kind === 'members') known.delete(`${text === 'joined' ? 'left' : 'joined'}  ${facts.name}`);
     known.add(what);
     return isNew;
   };
@@ -53,7 +52,9 @@ function EventText({
     return <span>{what === 'joined' ? text.joined(name) : text.left(name)}</span>;
   }
   if (kind === 'leader') {
-    const name = members.value.find(({ id }) => id === facts.leader)?.name ?? '?';
+    const name =
+      String(facts.leaderName ?? '') ||
+      (members.value.find(({ id }) => id === facts.leader)?.name ?? text.formerMember);
     const isLost = what === 'lost';
     return <span>{isLost ? text.lostLeader : text.becameLeader(name, String(facts.term))}</span>;
   }

@@ -26,10 +26,12 @@ export const en = {
   noResponse: 'Waiting for a response…',
   stateUnknown: 'The state of the cluster is unknown',
   logoutPending: 'The cluster has not confirmed your logout yet.',
-  logoutPendingHint: 'Keep this tab open until this notice is gone.',
+  logoutPendingHint:
+    'Other members still accept your session. Keep this tab open until this notice is gone.',
   problems: problemsEn,
   maybeApplied: 'The action may have taken effect: check before you repeat it.',
-  notJson: (detail: string) => `This is not JSON. Put a text in double quotes. ${detail}`,
+  notJson: (detail: string) => `This is not JSON. ${detail}`,
+  actionPending: 'Waiting for a response… Closing this dialog does not stop the action.',
   notHex: 'Type each byte as two hexadecimal digits, such as 00 ff.',
   discardDraft: 'Discard what you have typed?',
   unknown: 'unknown',
@@ -120,6 +122,7 @@ export const en = {
   timeline: 'Recent events',
   noEvents: 'No events since this member started.',
   becameLeader: (name: string, term: string) => `${name} became leader in term ${term}`,
+  formerMember: 'A former member',
   lostLeader: 'No leader',
   joined: (name: string) => `${name} joined`,
   left: (name: string) => `${name} was removed`,
@@ -127,7 +130,7 @@ export const en = {
     times === 1
       ? `A request took ${seconds} s`
       : `${times} requests were slow, the last took ${seconds} s`,
-  stalled: (seconds: string) => `Stalled for ${seconds} s and transferred leadership`,
+  stalled: (seconds: string) => `Stalled for ${seconds} s as the leader`,
 
   noMachines: 'No typed machine is open on this member.',
   noStoreMachines: 'No machines yet. One appears here once store.machine() has written to it.',
@@ -184,6 +187,7 @@ export const en = {
   emptyValue: 'empty',
   changedMeanwhile: 'This key was modified after you opened it. Check its new value first.',
   deletedMeanwhile: 'This key was deleted after you opened it.',
+  savedEarlier: 'Saved. What you have typed since then is not saved yet.',
   keepChanges: 'Keep my changes',
   discardChanges: 'Discard my changes',
   sameValue: 'The value is unchanged.',
@@ -229,6 +233,9 @@ export const en = {
   none: 'none',
   locksAndElections: 'Locks and elections',
   noLocks: 'No active locks or elections.',
+  findLock: 'Part of a name',
+  noLockMatches: 'No lock or election matches.',
+  semaphore: (permits: string) => `semaphore, ${permits} permits`,
   lockKinds: { lock: 'lock', lead: 'leadership', once: 'run once' },
   jobs: 'Scheduled jobs',
   runsAt: 'Schedule',
@@ -255,6 +262,7 @@ export const en = {
   runNowConfirm: (name: string) => `Run ${name} now?`,
   runNowHint: 'An extra run starts as soon as the job is idle. Scheduled runs are not affected.',
   runRequested: 'A manual run is waiting to start.',
+  runInProgress: (name: string) => `A run is in progress on ${name}.`,
   deleteJobHint:
     'This deletes its state and run history. Stop scheduling it on every instance first.',
   runsOf: (name: string) => `Run history of ${name}`,
@@ -288,7 +296,8 @@ export const en = {
   rateLimit: 'Rate limit',
   items: 'Items',
   noItems: 'No items in this state.',
-  noSuchQueue: (name: string) => `No such queue: “${name}”.`,
+  noSuchQueue: (name: string) => `The queue “${name}” has had no item yet. Check its name.`,
+  goToQueue: 'Go to a queue',
   search: {
     label: 'Search items',
     hint: 'Part of an ID, name, payload or error',
@@ -309,6 +318,8 @@ export const en = {
   pushCopy: 'Push a copy',
   pushTo: (queue: string) => `Push an item to ${queue}`,
   push: 'Push',
+  formatHint:
+    'Choose the format that your code gives this queue. A text needs double quotes only in JSON.',
   itemId: 'ID',
   copyOf: 'Copy of',
   runningStep: (name: string) => `Running step “${name}”.`,
@@ -424,8 +435,7 @@ export const en = {
       'Attempts are reset. Steps that succeeded, or whose failure was caught, do not run again.',
     cancel:
       'A running handler is aborted and its pending writes are dropped. Recorded steps are not undone.',
-    'run-now':
-      'The delay ends now, and the attempts stay as they are. A run that waits between its steps is left alone.',
+    'run-now': 'The delay or backoff ends now, also that of a step. The attempts stay as they are.',
     discard: 'The payload, error and steps are deleted permanently, and the ID is free again.',
   },
   actionConfirm: (action: string, name: string) => `${action} ${name}?`,
@@ -435,7 +445,7 @@ export const en = {
     `${verb} ${count} ${state.toLowerCase()} ${count === '1' ? 'item' : 'items'} in ${queue}?`,
   bulkHint: 'Items that enter this state later are left alone.',
   itemsLeft: (count: number) =>
-    ` ${count} did not: they had changed meanwhile, or are between steps.`,
+    ` ${count} did not: they had changed meanwhile, or wait for an upgrade.`,
   itemsChanged: (count: number) => `${count} ${count === 1 ? 'item' : 'items'} changed.`,
   itemsRunNoStep: (count: number) => ` In ${count}, no step runs again: retry those from a step.`,
   back: 'Back',
@@ -467,6 +477,7 @@ export const en = {
   allow: 'Grant permission',
   allowTo: (name: string) => `Grant a permission to ${name}`,
   withPrefix: 'All keys with this prefix',
+  wholeStore: 'The whole store',
   keysFrom: (first: string) => `all keys from ${first}`,
   revoke: (what: string) => `Revoke: ${what}`,
   remove: 'Remove',

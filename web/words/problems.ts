@@ -14,6 +14,6 @@ export function problemText(error: unknown): string {
 
 /** For a write, whose response may have been lost. */
 export function actionProblemText(error: unknown): string {
-  const isUnknown = error instanceof CallError && error.isTemporary;
+  const isUnknown = error instanceof CallError && error.maybeApplied;
   return isUnknown ? `${problemText(error)} ${words.value.maybeApplied}` : problemText(error);
 }

@@ -68,9 +68,8 @@ export function wasThrown(json: string): boolean {
   return (JSON.parse(json) as Recorded).stack !== undefined;
 }
 
-export function failureMessage(json: string): string {
-  return describeFailure(reviveFailure(json)).error;
-}
+export const describeRecorded = (json: string) => describeFailure(reviveFailure(json));
+export const failureMessage = (json: string): string => describeRecorded(json).error;
 
 function recordOf(thrown: unknown, limits: Limits, outer: readonly unknown[]): Recorded {
   const clip = (text: string): string =>

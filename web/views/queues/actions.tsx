@@ -1,5 +1,10 @@
 /** The buttons that pause a queue, and that change one item, the selected ones, or all in a state. */
-import type { ItemPage, ItemSummary, QueueSummary } from '../../../src/console/queue-protocol.ts';
+import {
+  type ItemPage,
+  type ItemSummary,
+  pageItems,
+  type QueueSummary,
+} from '../../../src/console/queue-protocol.ts';
 import { type ItemAction, statesOf } from '../../../src/operator/item-actions.ts';
 import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
 import { ActionButton } from '../../parts/action.tsx';
@@ -45,36 +50,52 @@ const styleOf = (action: ItemAction) => ({
   isDangerous: action === 'cancel' || action === 'discard',
 });
 
-async function change(name: string, fields: Fields, shown: number): Promise<void> {
+/** @param parts the fields of each request */
+async function change(name: string, parts: readonly Fields[], shown: number): Promise<void> {
   const text = words.value;
-  const { changed, runNoStep } = await call<{ changed: number; runNoStep?: number }>(name, fields);
+  let [changed, runNoStep] = [0, 0];
+  for (const fields of parts) {
+    const reply = await call<{ changed: number; runNoStep?: number }>(name, fields);
+    changed += reply.changed;
+    runNoStep += reply.runNoStep ?? 0;
+  }
   const left = changed < shown ? text.itemsLeft(shown - changed) : '';
   showToast(
     `${text.itemsChanged(changed)}${left}${runNoStep ? text.itemsRunNoStep(runNoStep) : ''}`,
   );
 }
 
+/** As many as one request takes. */
+export const inPages = <Item,>(items: readonly Item[]): Item[][] => [
+  ...Map.groupBy(items, (_, at) => Math.floor(at / pageItems)).values(),
+];
+
 interface Target {
   readonly queue: string;
   readonly item: ItemSummary & { readonly retryRunsNoStep?: boolean };
 }
 
-export function ItemActions({ queue, item: { id, state, stamp: seen, retryRunsNoStep } }: Target) {
+export function ItemActions({
+  queue,
+  item: { id, state, stamp: seen, retryRunsNoStep, awaitsCode },
+}: Target) {
   const text = words.value;
   return (
     <>
-      {actionsFor(queue, [state]).map((action) => (
-        <ActionButton
-          key={action}
-          label={text.itemAction[action]}
-          title={text.actionConfirm(text.itemAction[action], id)}
-          explanation={
-            action === 'retry' && retryRunsNoStep ? text.retryRunsNoStep : text.itemHint[action]
-          }
-          {...styleOf(action)}
-          run={() => change('change-item', { queue, id, seen, action }, 1)}
-        />
-      ))}
+      {actionsFor(queue, [state])
+        .filter((action) => action !== 'run-now' || !awaitsCode)
+        .map((action) => (
+          <ActionButton
+            key={action}
+            label={text.itemAction[action]}
+            title={text.actionConfirm(text.itemAction[action], id)}
+            explanation={
+              action === 'retry' && retryRunsNoStep ? text.retryRunsNoStep : text.itemHint[action]
+            }
+            {...styleOf(action)}
+            run={() => change('change-item', [{ queue, id, seen, action }], 1)}
+          />
+        ))}
     </>
   );
 }
@@ -82,9 +103,11 @@ export function ItemActions({ queue, item: { id, state, stamp: seen, retryRunsNo
 export function SelectionActions({
   queue,
   items,
+  onDone,
 }: {
   queue: string;
   items: readonly ItemSummary[];
+  onDone: () => void;
 }) {
   const text = words.value;
   const targets = items.map(({ id, stamp: seen }) => ({ id, seen }));
@@ -100,7 +123,13 @@ export function SelectionActions({
           title={text.selectionConfirm(text.verbs[action], items.length, queue)}
           explanation={text.itemHint[action]}
           {...styleOf(action)}
-          run={() => change('change-items', { queue, action, items: targets }, items.length)}
+          run={() =>
+            change(
+              'change-items',
+              inPages(targets).map((part) => ({ queue, action, items: part })),
+              items.length,
+            ).then(onDone)
+          }
         >
           <p class="code">{items.map(({ id }) => id).join(', ')}</p>
         </ActionButton>
@@ -139,7 +168,7 @@ export function BulkActions({
           run={() =>
             change(
               purges ? 'purge-items' : 'change-items',
-              { queue, state, action, total, newest },
+              [{ queue, state, action, total, newest }],
               total,
             )
           }

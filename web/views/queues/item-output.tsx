@@ -1,7 +1,9 @@
 /** An item's output, by writer. New text is a new node, so that a selection stays. */
 import { Fragment } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { OutputChanges } from '../../../src/console/queue-protocol.ts';
+import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
+import { isFinished } from '../../../src/primitives/queue/queue-state.ts';
 import { Notice } from '../../parts/basics.tsx';
 import { QueryProblem } from '../../parts/query-problem.tsx';
 import { useLive } from '../../state/query.ts';
@@ -9,7 +11,7 @@ import { call } from '../../state/server.ts';
 import { words } from '../../words/words.ts';
 
 type Loaded = Partial<OutputChanges> & { readonly texts: Map<string, string[]> };
-type Props = { readonly queue: string; readonly id: string; readonly hasItem: boolean };
+type Props = { readonly queue: string; readonly id: string; readonly state: ItemState | undefined };
 
 const shownLengthMax = 500_000;
 const pagesPerLoadMax = 16;
@@ -28,7 +30,30 @@ function withPage(before: Loaded, page: OutputChanges): Loaded {
   return { ...page, texts };
 }
 
-export function ItemOutput({ queue, id, hasItem }: Props) {
+/** Follows the end of a growing text, unless the reader has scrolled up. */
+function Written({
+  pieces,
+  isLive,
+}: {
+  readonly pieces: readonly string[];
+  readonly isLive: boolean;
+}) {
+  const box = useRef<HTMLPreElement>(null);
+  const heightBefore = useRef(0);
+  useLayoutEffect(() => {
+    const element = box.current!;
+    const wasAtEnd = element.scrollTop + element.clientHeight >= heightBefore.current - 2;
+    if (wasAtEnd && (isLive || heightBefore.current > 0)) element.scrollTop = element.scrollHeight;
+    heightBefore.current = element.scrollHeight;
+  }, [pieces]);
+  return (
+    <pre ref={box} class="shown output">
+      {pieces}
+    </pre>
+  );
+}
+
+export function ItemOutput({ queue, id, state }: Props) {
   const text = words.value;
   const [lengthMax, setLengthMax] = useState(shownLengthMax);
   const { value, problem } = useLive<Loaded>([queue, id], async (signal, previous) => {
@@ -45,13 +70,13 @@ export function ItemOutput({ queue, id, hasItem }: Props) {
     return loaded;
   });
   if (value === undefined) return <QueryProblem problem={problem} />;
-  if (value.isGone) return hasItem ? <Notice>{text.outputGone}</Notice> : null;
+  if (value.isGone) return state ? <Notice>{text.outputGone}</Notice> : null;
   return (
     <>
       {[...value.texts].map(([writer, pieces]) => (
         <Fragment key={writer}>
           <h3>{text.outputOf(writer)}</h3>
-          <pre class="shown output">{pieces}</pre>
+          <Written pieces={pieces} isLive={state !== undefined && !isFinished(state)} />
         </Fragment>
       ))}
       {value.hasMore && (

@@ -66,7 +66,7 @@ export function ItemPanel({ queue, id, backLink, onOpened }: ItemPanelProps) {
       )}
       {item === null && <p class="empty">{text.itemGone}</p>}
       {item && <Details item={item} />}
-      {item !== undefined && <ItemOutput queue={queue} id={id} hasItem={item !== null} />}
+      {item !== undefined && <ItemOutput queue={queue} id={id} state={item?.state} />}
     </section>
   );
 }
@@ -117,7 +117,9 @@ function Details({ item }: { readonly item: ItemDetails }) {
       {error !== undefined && (
         <>
           <h3>{text.lastError}</h3>
-          <pre class="shown trace">{stack.includes(error) ? stack : `${error}\n${stack}`}</pre>
+          <pre class="shown trace">
+            {causesFirst(stack.includes(error) ? stack : `${error}\n${stack}`)}
+          </pre>
         </>
       )}
       {item.steps.length + item.crashes.length > 0 && <StepTimeline item={item} />}
@@ -129,6 +131,14 @@ function Details({ item }: { readonly item: ItemDetails }) {
       <Data title={text.result} value={item.result || undefined} />
     </>
   );
+}
+
+/** The causes follow the frames, where they would be out of sight. */
+function causesFirst(stack: string): string {
+  const { frames = [], others = [] } = Object.groupBy(stack.split('\n'), (line) =>
+    /^ +at /.test(line) ? 'frames' : 'others',
+  );
+  return [...others, ...frames].join('\n');
 }
 
 function Data({ title, value }: { readonly title: string; readonly value: string | undefined }) {

@@ -1,10 +1,13 @@
 /** A list of items, of which several can be selected for an action. */
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { ItemSummary } from '../../../src/console/queue-protocol.ts';
 import { Check } from '../../parts/inputs.tsx';
+import { searchFieldsIn } from '../../state/item-search.ts';
+import { useLive } from '../../state/query.ts';
 import { linkTo, route } from '../../state/route.ts';
+import { call } from '../../state/server.ts';
 import { timeText, words } from '../../words/words.ts';
-import { mayChangeQueue, SelectionActions } from './actions.tsx';
+import { inPages, mayChangeQueue, SelectionActions } from './actions.tsx';
 
 interface ItemRowsProps {
   readonly queue: string;
@@ -16,11 +19,28 @@ interface ItemRowsProps {
 /** With its stamp, so that an item is no longer selected once it has changed. */
 const markOf = ({ id, stamp }: ItemSummary): string => `${stamp} ${id}`;
 
-export function ItemRows({ queue, items, state }: ItemRowsProps) {
+/** A selected item that newer ones push off the page stays in the list, until it changes. */
+function useSelection(queue: string, page: readonly ItemSummary[]) {
+  const [picked, select] = useState<readonly ItemSummary[]>([]);
+  const offPage = picked.filter(({ id }) => !page.some((each) => each.id === id));
+  const ids = offPage.map(({ id }) => ({ id }));
+  const { value: others = offPage } = useLive<ItemSummary[]>([queue, ids], async (signal) => {
+    const read = (items: unknown) => call<ItemSummary[]>('found-items', { queue, items }, signal);
+    return (await Promise.all(inPages(ids).map(read))).flat();
+  });
+  const marks = new Set(picked.map(markOf));
+  const items = [...page, ...others.filter((item) => marks.has(markOf(item)))];
+  const selected = items.filter((item) => marks.has(markOf(item)));
+  useEffect(() => {
+    if (selected.length < picked.length)
+      select((latest) => (latest === picked ? selected : latest));
+  }, [selected.length, picked]);
+  return { items, selected, select };
+}
+
+export function ItemRows({ queue, items: page, state }: ItemRowsProps) {
   const text = words.value;
-  const [marks, setMarks] = useState<readonly string[]>([]);
-  const selected = items.filter((item) => marks.includes(markOf(item)));
-  const select = (chosen: readonly ItemSummary[]): void => setMarks(chosen.map(markOf));
+  const { items, selected, select } = useSelection(queue, page);
   const maySelect = mayChangeQueue(queue);
   return (
     <>
@@ -31,7 +51,9 @@ export function ItemRows({ queue, items, state }: ItemRowsProps) {
             checked={selected.length === items.length}
             change={(isOn) => select(isOn ? items : [])}
           />
-          {selected.length > 0 && <SelectionActions queue={queue} items={selected} />}
+          {selected.length > 0 && (
+            <SelectionActions queue={queue} items={selected} onDone={() => select([])} />
+          )}
         </div>
       )}
       <ul class="item-rows">
@@ -88,7 +110,13 @@ function Row({
   return (
     <a
       class="item-row"
-      href={linkTo('queues', { queue, state: item.state, id, ...(tenant && { tenant }) })}
+      href={linkTo('queues', {
+        queue,
+        state: item.state,
+        id,
+        ...(tenant && { tenant }),
+        ...searchFieldsIn(),
+      })}
       aria-current={id === route.value.details.get('id') ? 'true' : undefined}
     >
       {content}

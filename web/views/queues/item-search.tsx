@@ -1,43 +1,41 @@
 /** The form that searches a queue, and the search's progress and results. */
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { ItemSummary } from '../../../src/console/queue-protocol.ts';
-import type { ItemFilter } from '../../../src/operator/item-filter.ts';
 import { Notice } from '../../parts/basics.tsx';
 import { QueryProblem } from '../../parts/query-problem.tsx';
-import { continued, type Search } from '../../state/item-search.ts';
+import { type Search, type SearchFields, searchFieldsIn } from '../../state/item-search.ts';
 import { useQuery } from '../../state/query.ts';
 import { problemText } from '../../words/problems.ts';
 import { numberText, words } from '../../words/words.ts';
 import { ItemRows } from './item-rows.tsx';
 
-/** @param start gets undefined for an empty form */
-export function SearchForm({
-  start,
-}: {
-  readonly start: (filter: ItemFilter | undefined) => void;
-}) {
+export function SearchForm({ start }: { readonly start: (fields: SearchFields) => void }) {
   const text = words.value.search;
+  const fields = searchFieldsIn();
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => form.current!.reset(), [JSON.stringify(fields)]);
   const submit = (event: Event): void => {
     event.preventDefault();
-    const form = new FormData(event.currentTarget as HTMLFormElement);
-    const timeOf = (name: string) => Date.parse(String(form.get(name))) || undefined;
-    const filter = {
-      text: String(form.get('text')),
-      sinceMs: timeOf('since'),
-      untilMs: timeOf('until'),
-    };
-    start(Object.values(filter).some(Boolean) ? filter : undefined);
+    start(searchFieldsIn(new FormData(form.current!)));
   };
   const time = (name: 'since' | 'until') => (
     <label class="field">
       <span class="label">{text[name]}</span>
-      <input class="input" type="datetime-local" name={name} />
+      <input class="input" type="datetime-local" name={name} defaultValue={fields[name] ?? ''} />
     </label>
   );
   return (
-    <form class="search" onSubmit={submit}>
+    <form ref={form} class="search" onSubmit={submit}>
       <label class="field">
         <span class="label">{text.label}</span>
-        <input class="input" type="search" name="text" autocomplete="off" placeholder={text.hint} />
+        <input
+          class="input"
+          type="search"
+          name="search"
+          defaultValue={fields.search ?? ''}
+          autocomplete="off"
+          placeholder={text.hint}
+        />
       </label>
       {time('since')}
       {time('until')}
@@ -51,19 +49,24 @@ export function SearchForm({
 interface ResultsProps {
   readonly queue: string;
   readonly search: Search;
-  readonly setSearch: (search: Search | undefined) => void;
+  readonly setSearch: (search: Search) => void;
+  readonly close: () => void;
 }
 
-export function SearchResults({ queue, search, setSearch }: ResultsProps) {
+export function SearchResults({ queue, search, setSearch, close }: ResultsProps) {
   const text = words.value.search;
   const { phase, ids, earlier, scanned } = search;
   const total = phase === 'ended' ? scanned : Math.max(scanned, search.total);
-  const { value: items, problem } = useQuery<ItemSummary[]>('found-items', {
+  const { value, problem } = useQuery<ItemSummary[]>('found-items', {
     queue,
     items: ids.map((id) => ({ id })),
   });
+  // The rows, and their selection, stay while further matches load.
+  const shown = useRef(value);
+  shown.current = ids.length === 0 || problem ? undefined : (value ?? shown.current);
+  const items = shown.current;
   const toggle = (): void =>
-    setSearch(phase === 'paused' ? continued(search) : { ...search, phase: 'paused' });
+    setSearch({ ...search, phase: phase === 'paused' ? 'running' : 'paused', problem: undefined });
   return (
     <>
       <div class="tools">
@@ -76,7 +79,7 @@ export function SearchResults({ queue, search, setSearch }: ResultsProps) {
             {phase === 'paused' ? text.more : text.stop}
           </button>
         )}
-        <button type="button" class="button plain" onClick={() => setSearch(undefined)}>
+        <button type="button" class="button plain" onClick={close}>
           {text.clear}
         </button>
       </div>

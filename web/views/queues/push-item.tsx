@@ -6,11 +6,13 @@ import { Dialog } from '../../parts/dialog.tsx';
 import { TextArea, TextField } from '../../parts/inputs.tsx';
 import { Properties } from '../../parts/properties.tsx';
 import { bytesOf } from '../../state/bytes.ts';
-import { goTo } from '../../state/route.ts';
+import { searchFieldsIn } from '../../state/item-search.ts';
+import { goTo, route } from '../../state/route.ts';
 import { call } from '../../state/server.ts';
 import {
   editableText,
   formsOf,
+  isJson,
   typedValue,
   type ValueForm,
   valueForms,
@@ -32,13 +34,21 @@ export function PushItem({
   const [before] = useState(() =>
     encoding === 'base64' ? bytesOf(payload) : new TextEncoder().encode(payload),
   );
-  const [form, setForm] = useState<ValueForm>(original ? formsOf(before)[0]! : 'json');
+  const isBinary = formsOf(before)[0] === 'bytes';
+  // The store does not know a queue's format, so the operator chooses it.
+  const forms = original
+    ? valueForms.filter((each) => (each === 'bytes') === isBinary)
+    : valueForms;
+  const [form, setForm] = useState<ValueForm>(
+    isBinary ? 'bytes' : !original || isJson(payload) ? 'json' : 'text',
+  );
   const [typed, setTyped] = useState(() => editableText(before, form));
   // With an id of its own, pressing Push again after a lost response cannot add a second item.
   const [id, setId] = useState(
     () => `console-${crypto.getRandomValues(new Uint8Array(6)).toHex()}`,
   );
-  const [tenant, setTenant] = useState(original?.tenant ?? '');
+  const shownTenant = route.value.details.get('tenant') ?? '';
+  const [tenant, setTenant] = useState(original?.tenant ?? shownTenant);
   const run = async (): Promise<void> => {
     const payload = typedValue(typed, form, before).toBase64();
     await call('push-item', {
@@ -51,13 +61,20 @@ export function PushItem({
       version,
       priority: priority || undefined,
     });
-    goTo('queues', { queue, id: id.trim() });
+    goTo('queues', {
+      queue,
+      id: id.trim(),
+      ...(shownTenant && tenant && { tenant }),
+      ...searchFieldsIn(),
+    });
   };
   return (
     <Dialog title={text.pushTo(queue)} action={text.push} run={run}>
       <TextField label={text.itemId} value={id} change={setId} isCode required />
-      {hasTenants && <TextField label={text.tenant} value={tenant} change={setTenant} isCode />}
-      {original ? (
+      {(hasTenants || shownTenant !== '') && (
+        <TextField label={text.tenant} value={tenant} change={setTenant} isCode />
+      )}
+      {original && (
         <Properties
           values={{
             [text.copyOf]: original.id,
@@ -67,14 +84,14 @@ export function PushItem({
             [text.priority]: priority || undefined,
           }}
         />
-      ) : (
-        <Choice
-          label={text.shownAs}
-          options={valueForms.map((each) => [each, text.forms[each]] as const)}
-          chosen={form}
-          choose={setForm}
-        />
       )}
+      <Choice
+        label={text.shownAs}
+        options={forms.map((each) => [each, text.forms[each]] as const)}
+        chosen={form}
+        choose={setForm}
+      />
+      <p class="soft small">{text.formatHint}</p>
       <TextArea label={text.payload} value={typed} change={setTyped} rows={8} />
     </Dialog>
   );

@@ -8,9 +8,9 @@ import { Notice } from '../../parts/basics.tsx';
 import { Chart } from '../../parts/chart.tsx';
 import { Properties } from '../../parts/properties.tsx';
 import { QueryProblem } from '../../parts/query-problem.tsx';
-import { newSearch, useSearch } from '../../state/item-search.ts';
+import { type SearchFields, searchFieldsIn, useSearch } from '../../state/item-search.ts';
 import { useQuery } from '../../state/query.ts';
-import { linkTo, route } from '../../state/route.ts';
+import { goTo, linkTo, route } from '../../state/route.ts';
 import { useRates } from '../../state/throughput.ts';
 import { durationText, numberText, spanText, words } from '../../words/words.ts';
 import { mayChangeQueue, PauseButton } from './actions.tsx';
@@ -30,6 +30,7 @@ export function QueuePage({ name }: { readonly name: string }) {
     return (
       <Notice kind="warn">
         <span>{text.noSuchQueue(name)}</span>
+        <NewItem queue={queue} />
         <a href={linkTo('queues')}>{text.queues}</a>
       </Notice>
     );
@@ -47,6 +48,15 @@ export function QueuePage({ name }: { readonly name: string }) {
       )}
       {queue?.hasSchedules && <ScheduleList queue={name} />}
     </div>
+  );
+}
+
+function NewItem({ queue: { name, native, heldTenants } }: { readonly queue: QueueSummary }) {
+  if (!native || !mayChangeQueue(name)) return null;
+  return (
+    <DialogButton label={words.value.newItem}>
+      <PushItem queue={name} hasTenants={heldTenants !== undefined} />
+    </DialogButton>
   );
 }
 
@@ -70,11 +80,7 @@ function Summary({ queue }: { readonly queue: QueueSummary }) {
             {paused && <span class="state-badge">{text.paused}</span>}
           </h1>
           <div class="tools">
-            {native && mayChangeQueue(name) && (
-              <DialogButton label={text.newItem}>
-                <PushItem queue={name} hasTenants={queue.heldTenants !== undefined} />
-              </DialogButton>
-            )}
+            <NewItem queue={queue} />
             <PauseButton queue={queue} />
           </div>
         </header>
@@ -124,9 +130,13 @@ function Items({ queue, tenant }: { readonly queue: QueueSummary; readonly tenan
   );
   const state = itemStates.find((each) => each === details.get('state')) ?? initial;
   const id = details.get('id') || undefined;
-  const [ofQueue, setSearch] = useSearch(name);
+  const { search: ofQueue, setSearch, restart } = useSearch(queue);
   const search = tenant === undefined ? ofQueue : undefined;
   const place = { queue: name, ...(tenant && { tenant }) };
+  const searchFor = (fields: SearchFields): void => {
+    if (JSON.stringify(fields) === JSON.stringify(searchFieldsIn())) restart();
+    else goTo('queues', { ...place, state, ...(id && { id }), ...fields });
+  };
   return (
     <>
       <nav class="state-tabs" aria-label={text.items}>
@@ -136,20 +146,22 @@ function Items({ queue, tenant }: { readonly queue: QueueSummary; readonly tenan
             data-state={each}
             href={linkTo('queues', { ...place, state: each })}
             aria-current={each === state && !search ? 'page' : undefined}
-            onClick={() => setSearch(undefined)}
           >
             {text.states[each]}{' '}
             <strong class={counts[each] === 0 ? 'soft' : ''}>{numberText(counts[each])}</strong>
           </a>
         ))}
       </nav>
-      {native && !tenant && (
-        <SearchForm start={(filter) => setSearch(filter && newSearch(queue, filter))} />
-      )}
+      {native && !tenant && <SearchForm start={searchFor} />}
       <div class="queue-items">
         <section class="section item-list" aria-label={text.items}>
           {search ? (
-            <SearchResults queue={name} search={search} setSearch={setSearch} />
+            <SearchResults
+              queue={name}
+              search={search}
+              setSearch={setSearch}
+              close={() => searchFor({})}
+            />
           ) : (
             <ItemList key={state} queue={queue} state={state} tenant={tenant} />
           )}
@@ -160,7 +172,7 @@ function Items({ queue, tenant }: { readonly queue: QueueSummary; readonly tenan
             queue={name}
             id={id}
             onOpened={setInitial}
-            backLink={linkTo('queues', { ...place, state })}
+            backLink={linkTo('queues', { ...place, state, ...searchFieldsIn() })}
           />
         )}
         {id === undefined && native && counts[state] > 0 && (

@@ -6,7 +6,7 @@ import { itemStates } from '../../../src/primitives/queue/lifecycle.ts';
 import { Section } from '../../parts/basics.tsx';
 import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
-import { linkTo, route } from '../../state/route.ts';
+import { goTo, linkTo, route } from '../../state/route.ts';
 import { useRates } from '../../state/throughput.ts';
 import { numberText, spanText, words } from '../../words/words.ts';
 import { PauseButton } from './actions.tsx';
@@ -26,11 +26,26 @@ function QueueTable() {
     { title: text.actions, isTools: true },
   ];
   return (
-    <Section title={text.queues}>
+    <Section title={text.queues} tools={<GoToQueue />}>
       <Pages pages={usePages<Paged<QueueSummary>>('queues')} empty={text.noQueues}>
         {(queues) => <Table columns={columns} rows={queues.map(rowOf)} />}
       </Pages>
     </Section>
+  );
+}
+
+/** A queue is listed only after its first push. */
+function GoToQueue() {
+  const label = words.value.goToQueue;
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    const queue = String(new FormData(event.currentTarget as HTMLFormElement).get('queue')).trim();
+    if (queue !== '') goTo('queues', { queue });
+  };
+  return (
+    <form onSubmit={submit}>
+      <input class="input" name="queue" autocomplete="off" aria-label={label} placeholder={label} />
+    </form>
   );
 }
 

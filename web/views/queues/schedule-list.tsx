@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Paged } from '../../../src/console/protocol.ts';
 import type { ScheduleSummary } from '../../../src/console/queue-protocol.ts';
 import { ActionButton } from '../../parts/action.tsx';
+import { FilterField } from '../../parts/inputs.tsx';
 import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
 import { mayChangeNamed } from '../../state/key-ranges.ts';
@@ -24,14 +25,10 @@ export function ScheduleList({ queue }: { readonly queue: string }) {
     <section class="section" aria-label={title}>
       <header>
         <h2>{title}</h2>
-        <input
-          class="input"
-          type="search"
-          autocomplete="off"
-          aria-label={find}
-          placeholder={find}
-          onInput={(event) => {
-            setPrefix(event.currentTarget.value);
+        <FilterField
+          label={find}
+          change={(typed) => {
+            setPrefix(typed);
             pages.setCursors([]);
           }}
         />

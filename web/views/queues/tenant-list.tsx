@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Paged } from '../../../src/console/protocol.ts';
 import type { TenantSummary } from '../../../src/console/queue-protocol.ts';
 import { ActionButton } from '../../parts/action.tsx';
+import { FilterField } from '../../parts/inputs.tsx';
 import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
 import { showToast } from '../../parts/toast.tsx';
@@ -34,14 +35,10 @@ export function TenantList({ queue, only }: { queue: string; only: string | unde
       <header>
         <h2>{title}</h2>
         {only === undefined ? (
-          <input
-            class="input"
-            type="search"
-            autocomplete="off"
-            aria-label={find}
-            placeholder={find}
-            onInput={(event) => {
-              setTyped(event.currentTarget.value);
+          <FilterField
+            label={find}
+            change={(name) => {
+              setTyped(name);
               pages.setCursors([]);
             }}
           />
