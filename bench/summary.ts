@@ -68,7 +68,8 @@ async function printStores(systems: readonly System<WorkerCommand>[]): Promise<v
     await withSystems<WorkerCommand, void>(worker, hasPostgres() ? [postgres] : [], (more) =>
       printStoreRow('Job', [...jobNames, 'BullMQ, Postgres'], [...systems, ...more]),
     );
-  if (only.test('Job in a batch')) await printStoreRow('Job in a batch', jobNames, systems);
+  if (only.test('Job in a batch'))
+    await printStoreRow('Job in a batch', jobNames, systems, durationMs);
 }
 
 /** Each of these jobs waits until its push is in the bucket. BullMQ has no equivalent. */

@@ -43,11 +43,13 @@ const batchedJobs = batch.size * batch.concurrency;
 /** This clock is the same in all processes. */
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 let latenciesMs: number[] = [];
+let lastStartMs = 0;
 
 /** Each job pushes a successor, so that as many jobs are under way as calls in the other rows. */
 function successorsOf({ pushedMs, untilMs }: Job): Job[] {
-  if (nowMs() >= untilMs) return [];
-  latenciesMs.push(nowMs() - pushedMs);
+  lastStartMs = nowMs();
+  if (lastStartMs >= untilMs) return [];
+  latenciesMs.push(lastStartMs - pushedMs);
   return [{ value, pushedMs: nowMs(), untilMs }];
 }
 
@@ -154,6 +156,8 @@ async function runJobs(
   await Promise.all([...start(job), sleep(durationMs)]);
   const measured = { count: latenciesMs.length, elapsedMs: nowMs() - job.pushedMs, latenciesMs };
   latenciesMs = [];
+  // The last successors must not run in another system's turn.
+  while (nowMs() - lastStartMs < 100) await sleep(20);
   return measured;
 }
 
