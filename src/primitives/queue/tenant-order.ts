@@ -17,6 +17,7 @@ import { countStart } from './start-rate.ts';
 import {
   countOf,
   forever,
+  type Hold,
   holdOf,
   limitsOf,
   newTenant,
@@ -169,37 +170,22 @@ export class TenantOrder {
     const windowEndsMs =
       (tenant.starts.at(-1)?.lastMs ?? -forever) + (limits.rateLimit?.perMs ?? 0);
     if (windowEndsMs <= nowMs && tenant.starts.length > 0) tenant.starts = [];
+
+    // Suspects may use the slot and the start that the other items must leave free.
     const waiting = countOf(tenant, 'waiting');
     const isIdle = waiting === 0 && tenant.pausedUntilMs === undefined;
     const hold = isIdle ? undefined : holdOf(tenant, limits, nowMs, Math.min(tenant.suspects, 1));
-    if (tenant.hold !== undefined && tenant.hold !== 'pause') tenant.limitedMs = nowMs;
-    const tenancy = queue.tenancy!;
-    tenancy.held += Number(hold !== undefined) - Number(tenant.hold !== undefined);
-    tenancy.heldItems += (hold ? waiting : 0) - (tenant.heldItems ?? 0);
-    tenant.hold = hold?.by;
-    tenant.heldItems = hold && waiting;
     const suspectsHold = tenant.suspects > 0 ? holdOf(tenant, limits, nowMs) : hold;
+    this.#setHold(queue, tenant, hold?.by);
+
     const turns = waiting > 0 && hold === undefined ? this.#turnsOf(queue, name, tenant) : [];
     if (tenant.suspects > 0 && suspectsHold === undefined)
       turns.push(...this.#suspectsOf(queue, name));
-    for (const entry of turns) if (!tenant.turns.includes(entry)) this.#turns.add(entry);
-    for (const entry of tenant.turns) if (!turns.includes(entry)) this.#turns.delete(entry);
-    tenant.turns = turns;
-
-    const size = sizeOf(tenant);
-    const isListed =
-      size + countOf(tenant, 'failed') > 0 ||
-      (tenant.overrides ?? tenant.pausedUntilMs) !== undefined;
-    const backlog = isListed ? size : undefined;
-    if (backlog !== tenant.backlog) {
-      if (backlog !== undefined) this.backlogs.add(sortable(sizeMax - backlog) + name);
-      if (tenant.backlog !== undefined)
-        this.backlogs.delete(sortable(sizeMax - tenant.backlog) + name);
-      tenant.backlog = backlog;
-    }
+    this.#setTurns(tenant, turns);
+    this.#updateBacklog(name, tenant);
 
     let wakeMs = Math.min(hold?.untilMs ?? forever, suspectsHold?.untilMs ?? forever);
-    if (!isListed) {
+    if (tenant.backlog === undefined) {
       // Without its starts, a tenant that pushes one item at a time would never be limited.
       if (windowEndsMs <= nowMs) return this.#delete(queue, name, tenant);
       wakeMs = windowEndsMs;
@@ -214,6 +200,37 @@ export class TenantOrder {
     for (const entry of entries) this.refresh(queue, entry.slice(sortableLength));
     if (entries.length === scannedAtOnce)
       timers.add(nowMs + 1, timerKinds.tenantScan, `${this.#queue}/${entries.at(-1)}`);
+  }
+
+  /** Keeps the queue's totals of held tenants and items in step. */
+  #setHold(queue: QueueState, tenant: TenantState, hold: Hold | undefined): void {
+    const heldItems = hold && countOf(tenant, 'waiting');
+    if (tenant.hold !== undefined && tenant.hold !== 'pause') tenant.limitedMs = this.#view.nowMs;
+    const tenancy = queue.tenancy!;
+    tenancy.held += Number(hold !== undefined) - Number(tenant.hold !== undefined);
+    tenancy.heldItems += (heldItems ?? 0) - (tenant.heldItems ?? 0);
+    tenant.hold = hold;
+    tenant.heldItems = heldItems;
+  }
+
+  #setTurns(tenant: TenantState, turns: string[]): void {
+    for (const entry of turns) if (!tenant.turns.includes(entry)) this.#turns.add(entry);
+    for (const entry of tenant.turns) if (!turns.includes(entry)) this.#turns.delete(entry);
+    tenant.turns = turns;
+  }
+
+  /** A tenant is listed while it has unfinished or failed items, overrides or a pause. */
+  #updateBacklog(name: ByteString, tenant: TenantState): void {
+    const size = sizeOf(tenant);
+    const isListed =
+      size + countOf(tenant, 'failed') > 0 ||
+      (tenant.overrides ?? tenant.pausedUntilMs) !== undefined;
+    const backlog = isListed ? size : undefined;
+    if (backlog === tenant.backlog) return;
+    if (backlog !== undefined) this.backlogs.add(sortable(sizeMax - backlog) + name);
+    if (tenant.backlog !== undefined)
+      this.backlogs.delete(sortable(sizeMax - tenant.backlog) + name);
+    tenant.backlog = backlog;
   }
 
   #turnsOf(queue: QueueState, name: ByteString, { turn }: TenantState): string[] {
