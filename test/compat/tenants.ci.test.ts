@@ -1,6 +1,6 @@
-/** What a newer program learns from members of the previous release, which know no tenants. */
+/** Tenants beside members and workers of the previous release, which know none. */
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
@@ -34,4 +34,35 @@ test('tenants, batches and run.group throw on members of release 0.9', async (co
   });
   await rejects(() => run.group, 'native-store-required', 'run.group');
   expect({ ...run }).toMatchObject({ attempt: 1, tenant: undefined });
+}, 600_000);
+
+test("a worker of release 0.9 leaves a tenant's schedule to a newer one", async (context) => {
+  const checkout = await releasedCheckout(context, 'd325c1ad');
+  const released: typeof current = await import(join(checkout, 'dist/src/store.js'));
+  const client: { connect: typeof connect } = await import(join(checkout, 'dist/src/client.js'));
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const peers = [{ name: 'a', address }];
+  const options = { name: 'a', dataDir: directory.path, peers, thread: false, logger };
+  const member = await current.openStore(options);
+  onTestFinished(() => member.close());
+  const old = released.connectStore({
+    client: client.connect({ endpoints: [address], logger }),
+    logger,
+  });
+  onTestFinished(() => old.close());
+
+  const queue = member.queue('q');
+  const once = { everyMs: 1_000, limit: 1, startAt: Date.now() };
+  await queue.schedules.put('first', 1, { ...once, tenant: 'a' });
+  await queue.schedules.put('second', 2, once);
+  const seen: unknown[] = [];
+  void old.queue('q').work((value) => void seen.push(value));
+  await vi.waitUntil(() => seen.includes(2), 60_000);
+  await old.close();
+  void queue.work((value, { tenant }) => void seen.push([value, tenant]));
+  await vi.waitUntil(() => seen.length === 2, 60_000);
+  expect(seen).toEqual([2, [1, 'a']]);
+  expect(await queue.schedules.get('first')).not.toHaveProperty('delayMs');
 }, 600_000);

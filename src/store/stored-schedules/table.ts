@@ -46,12 +46,23 @@ interface PageRange {
 const timeDigits = 15;
 const newline = 0x0a;
 
+/**
+ * A worker of 0.9 would ignore a schedule's tenant, and push past its pause and limits. It rejects this
+ * `delayMs` and logs it, so the schedule stays overdue instead.
+ */
+function guarded({ settings, ...record }: ScheduleRecord): object {
+  const delayMs =
+    settings.item.tenant === undefined ? undefined : 'a tenant needs a worker of Quorate 0.10';
+  return { settings: { ...settings, item: { ...settings.item, delayMs } }, ...record };
+}
+
 const storedFormat: Format<Stored> = {
-  encode: ({ record, body }) => joinBytes([keyBytes(`${stringifyJson(record)}\n`), body]),
+  encode: ({ record, body }) => joinBytes([keyBytes(`${stringifyJson(guarded(record))}\n`), body]),
   decode(bytes) {
     const end = bytes.indexOf(newline);
     const record: ScheduleRecord = JSON.parse(keyText(bytes.subarray(0, end)));
     if (end < 0 || !record.settings?.timing) throw new Error('it is not a schedule');
+    Reflect.deleteProperty(record.settings.item ?? {}, 'delayMs');
     return { record, body: bytes.subarray(end + 1) };
   },
 };
