@@ -46,27 +46,31 @@ export const configureQueue = rule({
     settings: settingsShape,
     holding: is.optional(fenceShape),
     isWorker: is.optional(is.flag),
+    /** Changes no setting that is stored. */
+    ifUnset: is.optional(is.flag),
   }),
-  needs({ settings, isWorker }) {
+  needs({ settings, isWorker, ifUnset }) {
     const { tenantConcurrency, tenantRateLimit, tenantSizeMax } = settings;
     if ((tenantConcurrency ?? tenantRateLimit ?? tenantSizeMax) !== undefined) return 'tenants';
-    if (isWorker !== undefined) return 'worker-settings';
+    if ((isWorker ?? ifUnset) !== undefined) return 'worker-settings';
     if ((settings.keepOutput ?? settings.hasOutput) !== undefined) return 'output';
     if (settings.limitsIds !== undefined) return 'kept-ids';
     return settings.versionTimeoutMs === undefined ? undefined : 'item-versions';
   },
   // Pushes that were already accepted depend on it.
   isEssential: () => true,
-  run(view, { queue, settings, holding, isWorker }): null {
+  run(view, { queue, settings, holding, isWorker, ifUnset }): null {
     const feature = `the queue setting \`${Object.keys(settings).join('`, `')}\``;
     const layout = openNativeQueue(view, 'write', queue, feature);
     checkFence(view, holding);
-    const { workerSettings = [] } = layout.state;
+    const { workerSettings = [], settings: stored } = layout.state;
     // It says how to read `keepCompleted`, so the two change together.
     const ownerOf = (name: string): string => (name === 'limitsIds' ? 'keepCompleted' : name);
-    const allowed = Object.entries(settings).filter(
-      ([name]) => isWorker || !workerSettings.includes(ownerOf(name)),
-    );
+    const isKept = (name: string): boolean =>
+      ifUnset
+        ? stored[name as keyof typeof stored] !== undefined
+        : !isWorker && workerSettings.includes(name);
+    const allowed = Object.entries(settings).filter(([name]) => !isKept(ownerOf(name)));
     layout.configure(Object.fromEntries(allowed));
     if (isWorker) {
       const names = new Set([...workerSettings, ...Object.keys(settings)]);

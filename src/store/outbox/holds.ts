@@ -3,7 +3,8 @@ import { getTenant } from '../../primitives/queue/tenant-rules.ts';
 import { hasCode } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Pushable } from './receipts.ts';
-import { pageRows, type Row } from './table.ts';
+import type { ParsedRow } from './row.ts';
+import { pageRows } from './table.ts';
 
 const retryMs = 5_000;
 /** A row that no pass has tried for this long has probably been deleted. */
@@ -24,6 +25,8 @@ export class Holds {
   readonly #outbox: string;
   /** By id: when a row that can't be pushed was last tried. */
   readonly #triedMs = new Map<string, number>();
+  /** By queue: when a push was last denied. That stands for all its rows, which would each cost a halving. */
+  readonly #deniedMs = new Map<unknown, number>();
   #checkedMs = 0;
 
   constructor(core: Core, outbox: string) {
@@ -36,20 +39,24 @@ export class Holds {
     return this.fullTenants.size === 0 ? Infinity : 100 + 2 * this.fullTenants.size;
   }
 
-  stateOf({ id }: Row): 'new' | 'blocked' | 'due' {
-    const triedMs = this.#triedMs.get(id);
-    if (triedMs === undefined) return 'new';
+  stateOf({ row, queue }: ParsedRow): 'new' | 'blocked' | 'due' {
+    const triedMs = Math.max(
+      this.#triedMs.get(row.id) ?? -Infinity,
+      this.#deniedMs.get(queue) ?? -Infinity,
+    );
+    if (triedMs === -Infinity) return 'new';
     return this.#core.clock.monotonicMs() - triedMs < retryMs ? 'blocked' : 'due';
   }
 
   /** Reports a row that can't be pushed, the first time that this relay meets it. */
-  block({ id, seq, tenant }: Row, err: unknown): void {
+  block({ row: { id, seq, tenant }, queue }: ParsedRow, err: unknown): void {
     const { logger, clock } = this.#core;
     logger[this.#triedMs.has(id) ? 'debug' : 'error'](
       { err, outbox: this.#outbox, id, seq, tenant },
       'a row of an outbox cannot be pushed, and holds back the later rows of its tenant or group: remove the cause, or delete the row',
     );
     this.#triedMs.set(id, clock.monotonicMs());
+    if (hasCode(err, 'access-denied')) this.#deniedMs.set(queue, clock.monotonicMs());
   }
 
   notePushed({ row, push }: Pushable): void {
@@ -61,8 +68,8 @@ export class Holds {
   async refresh(signal: AbortSignal): Promise<boolean> {
     const { clock, executor } = this.#core;
     const nowMs = clock.monotonicMs();
-    for (const [id, triedMs] of this.#triedMs)
-      if (nowMs - triedMs > forgetMs) this.#triedMs.delete(id);
+    for (const times of [this.#triedMs, this.#deniedMs] as Map<unknown, number>[])
+      for (const [key, triedMs] of times) if (nowMs - triedMs > forgetMs) times.delete(key);
     if (nowMs - this.#checkedMs < this.checkEveryMs) return false;
     this.#checkedMs = nowMs;
     for (const [name, { room }] of this.fullTenants) if (room > 0) this.fullTenants.delete(name);

@@ -134,11 +134,11 @@ export class Outbox {
     }
     const bytes = encoded.length + envelopeBytes;
     if (bytes > cluster.requestBytesMax) throw tooLarge(bytes, cluster.requestBytesMax);
-    internals.settings.storeInBackground();
+    const settings = internals.settings.storeInBackground();
 
     const id = itemIdsOf(core).next(0, false);
     const stored = { ...push, id: push.chosen ? push.id : id, retryDefaults };
-    const content = { outbox: this.name, id, push: stored, dueMs, value: encoded };
+    const content = { outbox: this.name, id, push: stored, dueMs, settings, value: encoded };
     return { id, tenant, body: encodeRow(content) };
   }
 

@@ -3,6 +3,7 @@ import { nextSlice } from '../../ports/sleep.ts';
 import { hasCode, isQuorateError, isRejection, mayBeApplied } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Holds } from './holds.ts';
+import { PassHolds } from './pass-holds.ts';
 import type { Pushable, Receipt, Receipts } from './receipts.ts';
 import { ParsedRow } from './row.ts';
 import { pageRows, type Row, type Table } from './table.ts';
@@ -28,18 +29,11 @@ type Candidate = Pushable & { readonly parsed: ParsedRow };
 export class Pass {
   /** The last row that it could have pushed with a later horizon; 0 if there is none. */
   nextHorizon = 0;
-  /** The rows that can't be pushed, without those that they hold back. */
-  blockedRows = 0;
   /** The ids of removed rows that it has found. */
   readonly returned: string[] = [];
+  readonly held: PassHolds;
   readonly #context: PassContext;
   readonly #horizon: number;
-  readonly #heldTenants = new Set<string>();
-  /** By full tenant: how many more of its rows this pass may push, or find for the next one. */
-  readonly #rooms = new Map<string, number>();
-  readonly #heldGroups = new Set<string>();
-  /** By tenant: the `seq` after which its rows were skipped. */
-  readonly #skippedAfter = new Map<string, number>();
   #readUntil = 0;
   #unremovedRows = 0;
   #rowsAhead = 0;
@@ -48,7 +42,7 @@ export class Pass {
   constructor(context: PassContext, horizon: number) {
     this.#context = context;
     this.#horizon = horizon;
-    for (const [tenant, { room }] of context.holds.fullTenants) this.#rooms.set(tenant, room);
+    this.held = new PassHolds(context.holds);
   }
 
   async run(): Promise<this> {
@@ -57,10 +51,9 @@ export class Pass {
       const after = this.#readUntil;
       // A synchronous driver would otherwise block the event loop for the whole table.
       if (after > 0) await nextSlice(core.clock);
-      for (const [tenant, room] of this.#rooms) if (room === 0) this.#heldTenants.add(tenant);
-      for (const tenant of this.#heldTenants) this.#skippedAfter.getOrInsert(tenant, after);
-      const rows = await table.read(after, [...this.#heldTenants], signal);
-      await this.#take(rows, after === 0 ? Infinity : this.#horizon);
+      const rows = await table.read(after, this.held.skip(after), signal);
+      // One read saw the whole first page at one moment, so no row of it can overtake another.
+      await this.#take(this.#withoutReceipt(rows), after === 0 ? Infinity : this.#horizon);
       this.#readUntil = rows.length < pageRows ? Infinity : rows.at(-1)!.seq;
     }
     return this;
@@ -69,78 +62,88 @@ export class Pass {
   /** Whether it would have found each of the receipt's rows. */
   covers({ rows }: Receipt): boolean {
     return rows.every(
-      ([, seq, tenant]) => seq <= (this.#skippedAfter.get(tenant) ?? this.#readUntil),
+      ([, seq, tenant]) => seq <= (this.held.skippedAfter.get(tenant) ?? this.#readUntil),
     );
   }
 
   get #hasEnough(): boolean {
-    const isRemovalDue = this.#horizon > 0 && this.#readUntil >= this.#horizon;
+    const hasReachedHorizon = this.#horizon > 0 && this.#readUntil >= this.#horizon;
     return (
-      isRemovalDue || this.#rowsAhead >= lookAheadRowsMax || this.#unremovedRows >= unremovedRowsMax
+      hasReachedHorizon ||
+      this.#rowsAhead >= lookAheadRowsMax ||
+      this.#unremovedRows >= unremovedRowsMax
     );
   }
 
-  async #take(rows: readonly Row[], horizon: number): Promise<void> {
-    const { receipts, holds } = this.#context;
-    const ids = new Set<string>();
+  /** The rows that are still to be pushed. It notes the others. */
+  #withoutReceipt(rows: readonly Row[]): Iterable<Row> {
+    // A table without a unique index can have the same row twice.
+    const byId = new Map<string, Row>();
+    for (const row of rows) {
+      const receipt = this.#context.receipts.of(row.id);
+      if (receipt?.state === 'removed') this.returned.push(row.id);
+      if (receipt === undefined) byId.getOrInsert(row.id, row);
+      else this.#unremovedRows++;
+    }
+    return byId.values();
+  }
+
+  /** Pushes the rows up to the horizon, and leaves the later ones to the next pass. */
+  async #take(rows: Iterable<Row>, horizon: number): Promise<void> {
     let batch: Candidate[] = [];
     let length = 0;
+    const pushBatch = async (): Promise<void> => {
+      await this.#push(batch);
+      [batch, length] = [[], 0];
+    };
     for (const row of rows) {
-      const receipt = receipts.of(row.id);
-      if (receipt?.state === 'removed') this.returned.push(row.id);
-      if (receipt !== undefined) this.#unremovedRows++;
-      // A table without a unique index can have the same row twice.
-      if (receipt !== undefined || ids.has(row.id)) continue;
-      ids.add(row.id);
       const parsed = new ParsedRow(row);
-      if (this.#isHeld(parsed) || !this.#takeRoom(parsed)) continue;
-      const state = holds.stateOf(row);
+      if (this.held.has(parsed) || !this.held.takeRoom(parsed)) continue;
+      const state = this.#context.holds.stateOf(parsed);
       if (row.seq > horizon && state !== 'blocked') {
         this.nextHorizon = row.seq;
+        // Rows that keep failing must not use up the look-ahead, or they would hide those after them.
         if (state === 'new') this.#rowsAhead++;
         continue;
       }
       const candidate = state === 'blocked' ? undefined : this.#decode(parsed);
-      // A row holds back only later ones, so the earlier ones go first.
-      if (candidate === undefined || length + row.body.length > batchLengthMax) {
-        await this.#push(batch);
-        [batch, length] = [[], 0];
+      if (candidate === undefined) {
+        // A row holds back only later ones, so the earlier ones go first.
+        if (batch.length > 0) await pushBatch();
+        this.held.holdBehind(parsed);
+        continue;
       }
-      if (candidate === undefined) this.#holdBehind(parsed);
-      else {
-        batch.push(candidate);
-        length += row.body.length;
-      }
+      if (length + row.body.length > batchLengthMax) await pushBatch();
+      batch.push(candidate);
+      length += row.body.length;
     }
-    await this.#push(batch);
-  }
-
-  #takeRoom({ row: { tenant }, queue }: ParsedRow): boolean {
-    const room = this.#rooms.get(tenant);
-    if (room === undefined) return true;
-    if (room === 0) return false;
-    const { push } = this.#context.holds.fullTenants.get(tenant)!;
-    if (push.queue === queue) this.#rooms.set(tenant, room - 1);
-    return true;
+    await pushBatch();
   }
 
   #decode(parsed: ParsedRow): Candidate | undefined {
     const { core, name, holds } = this.#context;
     try {
-      const { push, value } = parsed.decode(name, core.clock.wallMs());
+      const { push, value, settings } = parsed.decode(name, core.clock.wallMs());
       // As for any push, the producer's retry options are left out below their level.
       const isUsable = !push.retryDefaults || core.executor.cluster.has('producer-retries');
       const usable = isUsable ? push : { ...push, retryDefaults: undefined };
-      return { parsed, row: parsed.row, push: usable, value };
+      return { parsed, row: parsed.row, push: usable, value, settings };
     } catch (error) {
-      holds.block(parsed.row, error);
+      holds.block(parsed, error);
       return undefined;
     }
   }
 
+  /** Halves a rejected write until one row is left. */
   async #push(candidates: readonly Candidate[]): Promise<void> {
     const { receipts, holds } = this.#context;
-    const batch = candidates.filter(({ parsed }) => !this.#isHeld(parsed));
+    const batch: Candidate[] = [];
+    // An earlier rejection may have decided about some of them since they were read.
+    for (const each of candidates) {
+      if (this.held.has(each.parsed)) continue;
+      if (holds.stateOf(each.parsed) === 'blocked') this.held.holdBehind(each.parsed);
+      else batch.push(each);
+    }
     if (batch.length === 0) return;
     try {
       await receipts.push(batch);
@@ -148,29 +151,22 @@ export class Pass {
       for (const each of batch) holds.notePushed(each);
     } catch (error) {
       if (!isCausedByRow(error)) throw error;
-      const { parsed, row, push } = batch[0]!;
-      if (batch.length > 1) {
-        const half = batch.length >> 1;
-        await this.#push(batch.slice(0, half));
-        await this.#push(batch.slice(half));
-      } else if (hasCode(error, 'tenant-full') && row.tenant !== '') {
-        holds.fullTenants.set(row.tenant, { push, room: 0 });
-        this.#heldTenants.add(row.tenant);
-      } else {
-        holds.block(row, error);
-        this.#holdBehind(parsed);
-      }
+      if (batch.length === 1) return this.#noteRejected(batch[0]!, error);
+      const half = batch.length >> 1;
+      await this.#push(batch.slice(0, half));
+      await this.#push(batch.slice(half));
     }
   }
 
-  #holdBehind({ row, group }: ParsedRow): void {
-    this.blockedRows++;
-    if (row.tenant !== '') this.#heldTenants.add(row.tenant);
-    else if (group !== undefined) this.#heldGroups.add(group);
-  }
-
-  #isHeld({ row, group }: ParsedRow): boolean {
-    return this.#heldTenants.has(row.tenant) || this.#heldGroups.has(group!);
+  #noteRejected({ parsed, row, push }: Candidate, error: unknown): void {
+    const { holds } = this.#context;
+    if (hasCode(error, 'tenant-full') && row.tenant !== '') {
+      holds.fullTenants.set(row.tenant, { push, room: 0 });
+      this.held.holdTenant(row.tenant);
+    } else {
+      holds.block(parsed, error);
+      this.held.holdBehind(parsed);
+    }
   }
 }
 

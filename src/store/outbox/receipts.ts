@@ -6,11 +6,13 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { write } from '../../primitives/keys.ts';
-import type { Push } from '../../primitives/queue/push.ts';
+import { configureQueue } from '../../primitives/queue/manage.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { keyBytes, keyText } from '../backends/key-layout.ts';
 import type { Held } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { fenceOf } from '../runtime/options.ts';
+import type { RowContent } from './row.ts';
 import type { Row } from './table.ts';
 
 export interface Receipt {
@@ -22,10 +24,8 @@ export interface Receipt {
 }
 
 /** A row with its decoded push. */
-export interface Pushable {
+export interface Pushable extends Pick<RowContent, 'push' | 'settings' | 'value'> {
   readonly row: Row;
-  readonly push: Push;
-  readonly value: Uint8Array;
 }
 
 const keysPerRead = 100;
@@ -69,6 +69,7 @@ export class Receipts {
 
   /** Pushes all of the rows and stores their receipt, or does nothing. */
   async push(batch: readonly Pushable[]): Promise<void> {
+    await this.#storeSettings(batch);
     const key = `${this.#prefix}${this.#held.fencingToken}-${this.#written++}`;
     const rows = batch.map(({ row }) => [row.id, row.seq, row.tenant] as const);
     await this.#write({ puts: [fromText(key)], pushes: batch.map(({ push }) => push) }, [
@@ -87,6 +88,20 @@ export class Receipts {
       this.#byKey.take(key);
       for (const [id] of rows) this.#byRow.take(id);
     }
+  }
+
+  /** A row can be much older than what the queue has stored, so its settings only fill gaps. */
+  async #storeSettings(batch: readonly Pushable[]): Promise<void> {
+    const { executor } = this.#core;
+    const calls = batch.flatMap(({ push: { queue }, settings }) =>
+      settings === undefined ? [] : { queue, settings, ifUnset: true },
+    );
+    if (calls.length === 0 || !executor.cluster.has('worker-settings')) return;
+    for (const args of new Map(calls.map((each) => [stringifyJson(each), each])).values())
+      await executor.run(configureQueue, args, this.#limits).catch((error: unknown) => {
+        // A role that may only push leaves them to the producer.
+        if (!hasCode(error, 'access-denied')) throw error;
+      });
   }
 
   #add(key: string, rows: Receipt['rows']): void {

@@ -94,7 +94,7 @@ export class Relay {
     this.#pushed.fire(undefined);
     // The first pass may have stopped before the table's end.
     if (second) this.wake();
-    this.stats.blockedRows = Math.max(first.blockedRows, second ? second.blockedRows : 0);
+    this.stats.blockedRows = Math.max(first.held.blockedRows, second ? second.held.blockedRows : 0);
     this.stats.fullTenants = [...holds.fullTenants.values()].filter(
       ({ room }) => room === 0,
     ).length;

@@ -6,6 +6,7 @@ import { wireDuration } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { type Push, pushShape } from '../../primitives/queue/push.ts';
+import { type QueueSettings, settingsShape } from '../../primitives/queue/queue-state.ts';
 import type { Row } from './table.ts';
 
 const format = 1;
@@ -16,6 +17,8 @@ export interface RowContent {
   readonly push: Push;
   /** On the wall clock. It replaces the push's delay, which would start again when the row is relayed. */
   readonly dueMs: number | undefined;
+  /** The queue's, while the process has not stored them yet. It may never do so. */
+  readonly settings: QueueSettings | undefined;
   readonly value: Uint8Array;
 }
 
@@ -46,13 +49,14 @@ export class ParsedRow {
   }
 
   /** @throws QuorateError `invalid-input` */
-  decode(outbox: string, wallMs: number): { push: Push; value: Uint8Array } {
-    const { format: given, outbox: owner, id, push, dueMs = 0, value } = this.#fields;
+  decode(outbox: string, wallMs: number): Pick<RowContent, 'push' | 'settings' | 'value'> {
+    const { format: given, outbox: owner, id, push, dueMs = 0, settings, value } = this.#fields;
     if (typeof given === 'number' && given > format)
       throw invalid(`has the format ${given}, which is newer than this release: upgrade Quorate`);
     if (
       given !== format ||
       !pushShape(push) ||
+      (settings !== undefined && !settingsShape(settings)) ||
       typeof value !== 'string' ||
       !Number.isFinite(dueMs)
     )
@@ -63,7 +67,7 @@ export class ParsedRow {
       );
     if (id !== this.row.id) throw invalid('has another id than row() gave it: insert it unchanged');
     const delayMs = wireDuration(Math.max(0, (dueMs as number) - wallMs)) || undefined;
-    return { push: { ...push, delayMs }, value: Uint8Array.fromBase64(value) };
+    return { push: { ...push, delayMs }, settings, value: Uint8Array.fromBase64(value) };
   }
 }
 

@@ -1,6 +1,7 @@
 /** Stores a queue's settings before its first push or worker, and holds pushes back in order until then. */
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
+import type { QueueSettings } from '../../primitives/queue/queue-state.ts';
 import type { Rule } from '../../primitives/view.ts';
 import { checkWorkflows } from '../../primitives/workflow/workflow-steps.ts';
 import type { Limits } from '../backends/calls/deadline.ts';
@@ -51,15 +52,19 @@ export class StoredSettings {
     this.#noteStored();
   }
 
-  /** For a push that another process may make. It keeps trying through an outage. */
-  storeInBackground(): void {
-    if (this.#areStored || this.#background !== undefined) return;
-    const { core, name } = this.#context;
+  /**
+   * For a push that another process may make. It keeps trying through an outage.
+   * @returns the settings, unless they are stored already
+   */
+  storeInBackground(): QueueSettings | undefined {
+    if (this.#areStored) return undefined;
+    const { core, name, settings } = this.#context;
     const task = { action: 'store the options of a queue', fields: { queue: name } };
-    this.#background = core.client.persist(task, async () => {
+    this.#background ??= core.client.persist(task, async () => {
       if (!this.#areStored) await this.#send({}, false);
       this.#noteStored();
     });
+    return settings && Object.fromEntries(Object.entries(settings).filter(([, value]) => value));
   }
 
   /**

@@ -2,16 +2,18 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, vi } from 'vitest';
 import { revisionsPerRestore } from '../../../src/member/backup/restore-bumps.ts';
+import type { Changes } from '../../../src/primitives/changes.ts';
 import {
   json,
   type OutboxOptions,
   type OutboxQuery,
   type OutboxRowOptions,
   type QueueOptions,
+  QuorateError,
   text,
 } from '../../../src/store.ts';
 import { OutboxTable } from '../support/outbox-table.ts';
-import { fail, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
+import { fail, failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 /** `store` relays, until a test lets `other` take over. Unless told otherwise, no id outlives its item. */
@@ -71,6 +73,33 @@ describe('a row', () => {
     await t.pass(700);
     expect(t.seen).toEqual(Array(2).fill(['é😀\0', 'a/ü', 'ä%', 'g', 'n']));
     expect((await t.remote.tenant('ä%').get()).limits).toEqual({ sizeMax: 7 });
+  });
+
+  it("brings its queue's options if its process never stores them, and replaces none", async () => {
+    const t = await setUp();
+    await t.other.queue('r', text, { tenants: { concurrency: 9 } }).push('x', { tenant: 'b' });
+    const producer = t.cluster.open();
+    const outbox = producer.outbox('main', t.table.statements);
+    await t.pass(10);
+    t.cluster.setConnected(producer, false);
+    const queue = producer.queue('r', text, { tenants: { concurrency: 1, sizeMax: 2 } });
+    for (const value of 'abcde') t.table.insert(await outbox.row(queue, value, { tenant: 'a' }));
+    t.cluster.crash(producer);
+    await t.pass(2_000);
+    const { size, limits } = await t.other.queue('r').tenant('a').get();
+    expect([size, limits]).toEqual([2, { concurrency: 9, sizeMax: 2 }]);
+  });
+
+  it("is pushed by a relay that may not store its queue's options", async () => {
+    const t = await setUp();
+    t.inject('queue-configure', failing('access-denied'));
+    const producer = t.cluster.open();
+    const outbox = producer.outbox('main', t.table.statements);
+    t.table.insert(
+      await t.within(100, outbox.row(producer.queue('q', json(), { concurrency: 1 }), 1)),
+    );
+    await t.pass(2_000);
+    expect([t.sent('queue-configure'), await t.waiting(), t.logged()]).toEqual([1, [1], []]);
   });
 
   it('starts a workflow', async () => {
@@ -269,6 +298,30 @@ describe('rows that wait', () => {
     await t.pass(2_000);
     expect(await t.waiting()).toEqual(['beside']);
     expect(t.errors()).toEqual([expect.stringContaining('corrupt')]);
+  });
+
+  it('those of a queue that the relay may not push to cost few writes and one error', async () => {
+    const t = await setUp();
+    const { executor } = t.store.core;
+    const run = executor.run.bind(executor);
+    let denials = 0;
+    const denying = vi.spyOn(executor, 'run').mockImplementation((rule, args, ...rest) => {
+      const { pushes = [] } = Object(Object(args).changes) as Changes;
+      if (!pushes.some(({ queue }) => queue === t.queue.name)) return run(rule, args, ...rest);
+      denials++;
+      return Promise.reject(new QuorateError('access-denied', 'permission denied'));
+    });
+    const allowed = t.store.queue('allowed', text);
+    await t.add(numbers(600));
+    await t.add([600], { tenant: 'a' });
+    t.table.insert(await t.outbox.row(allowed, 'behind', { tenant: 'a' }));
+    t.table.insert(await t.outbox.row(allowed, 'beside'));
+    await t.pass(8_000);
+    expect([await allowed.size(), t.errors()]).toEqual([1, ['permission denied']]);
+    expect(denials).toBeLessThan(25);
+    denying.mockRestore();
+    await t.pass(7_000);
+    expect([await allowed.size(), await t.waiting()]).toEqual([2, numbers(601)]);
   });
 
   it('all do while the store is full', async () => {

@@ -35,7 +35,14 @@ export function tenantCommands(source: Source): [string, () => [args: unknown]][
     ['tenant-purge', () => [{ ...ref(), from: maybe(from) }]],
     [
       'queue-configure',
-      () => [{ queue: source.queue(), settings: defaults(), isWorker: maybe(() => true) }],
+      () => [
+        {
+          queue: source.queue(),
+          settings: defaults(),
+          isWorker: maybe(() => true),
+          ifUnset: maybe(() => true),
+        },
+      ],
     ],
   ];
 }
