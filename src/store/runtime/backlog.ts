@@ -72,7 +72,7 @@ export class Backlog {
   }
 }
 
-function tooLate(wantedMs: number): QuorateError {
+export function tooLate(wantedMs: number): QuorateError {
   const timeoutMs = Math.round(wantedMs);
   const text = `the call was not sent, because the store is too far behind to respond within ${timeoutMs} ms: make fewer calls at once, or raise timeoutMs`;
   return new QuorateError('timeout', text, { details: { timeoutMs } });

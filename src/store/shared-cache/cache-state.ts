@@ -59,6 +59,8 @@ export class CacheState {
   readonly #writes: Writes;
   #opening: Promise<void> | undefined;
   #isOpen = false;
+  /** Lower from a read that the store did not answer in time, until no read waits. */
+  #waitingReadsMax = waitingReadsMax;
 
   constructor(core: Core, name: string, settings: CacheSettings, windows: Windows) {
     const layout = new Layout(name);
@@ -140,7 +142,9 @@ export class CacheState {
       }
     };
     for (let from = 0; from < keys.length; from += partSize) {
-      const isOverloaded = this.#windows.reads.waiting > waitingReadsMax;
+      const { waiting } = this.#windows.reads;
+      if (waiting === 0) this.#waitingReadsMax = waitingReadsMax;
+      const isOverloaded = waiting > this.#waitingReadsMax;
       // Neither a long batch nor a caller that retries at once may starve the event loop.
       if (from > 0 || isOverloaded) await endOfTurn(clock);
       if (isOverloaded) break;
@@ -152,7 +156,9 @@ export class CacheState {
         Math.min(waitMs, timerDelayMsMax),
         Promise.all(part),
       );
-      if (!hasEnded && answers === before) break;
+      if (hasEnded || answers > before) continue;
+      this.#waitingReadsMax = Math.min(this.#waitingReadsMax, Math.max(partSize, waiting / 2));
+      break;
     }
     // A copy, because late reads go on filling it.
     return [...values];

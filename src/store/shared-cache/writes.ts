@@ -12,6 +12,7 @@ import type { Counters } from './counters.ts';
 import type { KeyCounters } from './key-counters.ts';
 import type { Layout } from './layout.ts';
 import { partSize, partsOf } from './parts.ts';
+import { type Queued, WriteBacklog } from './write-backlog.ts';
 import { WriteOrder } from './write-order.ts';
 import { type Item, isEncoded, type Values, WritePart } from './write-part.ts';
 
@@ -31,6 +32,7 @@ const ignore = (): void => {};
 interface Group {
   readonly parts: WritePart[];
   length: number;
+  readonly queued: Queued;
   readonly outcome: Promise<void>;
 }
 
@@ -65,6 +67,7 @@ export class Writes {
   readonly #pendingMax: number;
   #pending = 0;
   readonly #order: WriteOrder;
+  readonly #backlog: WriteBacklog;
   /** The latest write, if further changes can still join it. */
   #unsentGroup: Group | undefined;
   /** The latest call of `#unsentGroup`. */
@@ -81,6 +84,7 @@ export class Writes {
   constructor(init: WritesInit) {
     this.#init = init;
     this.#order = new WriteOrder(init.core);
+    this.#backlog = new WriteBacklog(init.core.clock);
     const affordable = Math.floor(init.core.pendingBytes.max / allowancePerWrite);
     this.#pendingMax = Math.max(pendingWritesMin, affordable);
   }
@@ -131,12 +135,14 @@ export class Writes {
   /** @param parts gets the call's parts at once, unless it is rejected */
   async #setApart(items: readonly Item[], limits: Limits, parts: WritePart[]): Promise<void> {
     const { core, values } = this.#init;
+    const { timeoutMs = core.client.timeoutMs } = limits;
     const start = (some: readonly Item[]): Promise<unknown> => {
       const part = new WritePart(values);
       if (parts.length > 0) part.addAfter(parts.at(-1)!, core.clock, some);
       else part.add(some);
       parts.push(part);
-      return this.#counted(part, sizeOf(some), this.#place(part, some));
+      const queued = { queuedMs: core.clock.monotonicMs(), timeoutMs: parts.length * timeoutMs };
+      return this.#counted(part, sizeOf(some), this.#place(part, some, queued));
     };
     try {
       await this.#enqueue(limits, () => partsOf(items, partSize).map(start));
@@ -153,24 +159,27 @@ export class Writes {
   }
 
   /** A part that is not ready goes alone, so that it holds up no earlier call. */
-  #place(part: WritePart, items: readonly Item[]): Promise<void> {
-    if (part.isLate || !items.every(isEncoded)) return this.#set([part]);
+  #place(part: WritePart, items: readonly Item[], queued: Queued): Promise<void> {
+    if (part.isLate || !items.every(isEncoded)) return this.#set([part], queued);
     if (!this.#mayJoin(items)) {
       const parts: WritePart[] = [];
-      this.#unsentGroup = { parts, length: 0, outcome: this.#set(parts) };
+      this.#unsentGroup = { parts, length: 0, queued, outcome: this.#set(parts, queued) };
     }
     const group = this.#unsentGroup!;
     group.parts.push(part);
     group.length += items.length;
+    group.queued.queuedMs = queued.queuedMs;
+    group.queued.timeoutMs = Math.max(group.queued.timeoutMs, queued.timeoutMs);
     return group.outcome;
   }
 
-  #set(parts: readonly WritePart[]): Promise<void> {
+  #set(parts: readonly WritePart[], queued: Queued): Promise<void> {
     const close = (): void => {
       if (this.#unsentGroup?.parts === parts) this.#closeGroup();
     };
     const prepare = async (): Promise<void> => {
       await parts[0]!.ready();
+      this.#backlog.check(queued);
       while (this.#changesInFlight > partSize)
         await new Promise<void>((resolve) => (this.#onChangesEnded = resolve));
       // Further changes can join meanwhile.
@@ -179,7 +188,7 @@ export class Writes {
       for (const { changes } of parts)
         for (const { earlier } of changes) if (earlier !== undefined) await earlier;
     };
-    return this.#run({ prepare, send: () => this.#send(parts) }).finally(close);
+    return this.#run({ prepare, send: () => this.#send(parts, queued) }).finally(close);
   }
 
   #closeGroup(): void {
@@ -187,13 +196,15 @@ export class Writes {
     this.#openCall = undefined;
   }
 
-  async #send(parts: readonly WritePart[]): Promise<void> {
+  async #send(parts: readonly WritePart[], queued: Queued): Promise<void> {
     const changes = parts.flatMap((part) => part.changes);
     this.#changesInFlight += changes.length;
     try {
       const written = this.#init.keyCounters().write(changes);
       this.#order.noteTagRead(written);
       const { proofs, trouble } = await written;
+      const weight = parts.reduce((sum, part) => sum + part.weight, 0);
+      this.#backlog.answered(queued, weight === this.#pending);
       if (trouble === 'stale') await this.#clearSoon();
       else if (trouble === 'full') this.#reportFull();
       for (const part of parts) part.end(proofs.splice(0, part.changes.length));
