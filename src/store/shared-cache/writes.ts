@@ -80,6 +80,8 @@ export class Writes {
   #mayClearAgain = Promise.resolve();
   /** Failed writes that no clear has made up for. */
   #failures = 0;
+  /** Whether a clear waits at the end of the queued writes. */
+  #isClearLast = false;
 
   constructor(init: WritesInit) {
     this.#init = init;
@@ -269,6 +271,7 @@ export class Writes {
         .then(() => counters.create())
         .then(prepare);
     this.#closeGroup();
+    this.#isClearLast = false;
     try {
       return await this.#order.inTurn(prepareAll, send);
     } catch (error) {
@@ -281,9 +284,18 @@ export class Writes {
   async #rejectOverload(): Promise<never> {
     const { core, name } = this.#init;
     this.#clearLater();
+    this.#clearAfterQueued();
     await endOfTurn(core.clock);
     const text = `the shared cache ${JSON.stringify(name)} has ${this.#pendingMax} pending writes: await earlier calls before you make more, or raise pendingBytesMax`;
     throw new QuorateError('store-overloaded', text);
+  }
+
+  /** A queued write may set the very value that a rejected one was to replace. */
+  #clearAfterQueued(): void {
+    if (this.#isClearLast) return;
+    this.#isClearLast = true;
+    const clear = async (): Promise<void> => this.#clearLater();
+    void this.#order.inTurn(() => Promise.resolve(), clear);
   }
 
   #clearLater(): void {

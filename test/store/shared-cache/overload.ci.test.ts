@@ -12,11 +12,18 @@ async function slow(kind: string, options = {}) {
   t.inject(kind, (send) => t.sleep(200).then(send), Infinity);
   let [count, successes] = [0, 0];
   /** Starts `calls` calls every 100 ms, and resolves to the number of successes meanwhile. */
-  const load = async (durationMs: number, calls: number, call: (key: string) => Promise<unknown>) => {
+  const load = async (
+    durationMs: number,
+    calls: number,
+    call: (key: string) => Promise<unknown>,
+  ) => {
     const before = successes;
     for (let passedMs = 0; passedMs < durationMs; passedMs += 100) {
       for (const _ of numbers(calls))
-        void call(`${count++}`).then((hit) => hit === false || successes++, () => {});
+        void call(`${count++}`).then(
+          (hit) => hit === false || successes++,
+          () => {},
+        );
       await t.pass(100);
     }
     return successes - before;

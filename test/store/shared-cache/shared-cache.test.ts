@@ -236,6 +236,9 @@ describe('limits', () => {
     expect((await sets).filter(({ status }) => status === 'rejected')).toEqual([]);
     await gets;
     expect(await t.there.get('old')).toBeUndefined();
+    // A rejected delete must also outlast the sets that were queued before it.
+    await t.pass(100);
+    expect(await t.there.get(`${pendingWritesMin - 1}`)).toBeUndefined();
   });
 
   it('accept a burst of single writes in order, and keep the other values', async () => {
