@@ -3,7 +3,6 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { whenFired } from '../../base/cancel-signal.ts';
 import { readOptions } from '../../base/known-options.ts';
-import { afterCallback } from '../backends/calls/failures.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
@@ -38,8 +37,7 @@ export function lead<Result>(
   work: (leading: Held) => Result | Promise<Result>,
   options: { readonly signal?: AbortSignal | undefined },
 ): Promise<Result> {
-  let hasLed = false;
-  const leading = async (): Promise<Result> => {
+  const leading = async (beforeCallback: () => void): Promise<Result> => {
     options = readOptions(options, { signal: 'signal' });
     checkWork(work);
     const key = namedKey('lead', name);
@@ -54,7 +52,7 @@ export function lead<Result>(
       try {
         phase.throwIfReached('ending');
         if (phase.current === 'interrupted') continue;
-        hasLed = true;
+        beforeCallback();
         const signals = signalOf(held).nest();
         const result = await tasks.whileLeading(() =>
           handlerContext.extend({ signals }, () => work(held)),
@@ -74,8 +72,5 @@ export function lead<Result>(
       }
     }
   };
-  const fail = (error: unknown): never => {
-    throw hasLed ? afterCallback(error) : error;
-  };
-  return core.tasks.run(() => leading().catch(fail), isEndless);
+  return core.tasks.run(leading, isEndless);
 }

@@ -7,13 +7,13 @@ import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { permitsMax } from '../../primitives/lock.ts';
 import { Deadline } from '../backends/calls/deadline.ts';
-import { afterCallback, hasCode } from '../backends/calls/failures.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { HandlerSignal, signalOf, withSignal } from '../runtime/handler-signal.ts';
 import { inLockScope } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
-import { checkWork } from '../runtime/task-tracker.ts';
+import { checkWork, type Task } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../runtime/tracing.ts';
 import type { Turn } from './lock-watch.ts';
 import { lockWatchesOf } from './lock-watch.ts';
@@ -66,7 +66,7 @@ export type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
 export function runLockTask<Result>(
   { guard, pendingBytes, tasks }: Core,
   kind: 'lock' | 'once',
-  task: () => Promise<Result>,
+  task: Task<Result>,
 ): Promise<Result> {
   if (guard.isInCommand) return guard.dropCall();
   return pendingBytes.reserve(kind) ?? tasks.run(task, false, () => pendingBytes.unreserve(kind));
@@ -83,22 +83,19 @@ export function withLock<Taken extends Pick<HeldLock, 'lost' | 'release' | 'sign
   work: (held: Taken) => Result | Promise<Result>,
   options: SemaphoreOptions,
 ): Promise<Result> {
-  return runLockTask(core, 'lock', async () => {
+  return runLockTask(core, 'lock', async (beforeCallback) => {
     options = readOptions(options, semaphoreOptionNames);
     checkWork(work);
     const held = await traceLockWait(key, take);
     const signal = signalOf(held);
     let result: Result;
-    let hasRun = false;
     let isCutShort = false;
     try {
       core.phase.throwIfReached('ending');
-      hasRun = true;
+      beforeCallback();
       result = await handlerContext.extend({ signals: signal.nest() }, () =>
         inLockScope(() => work(held)),
       );
-    } catch (error) {
-      throw hasRun ? afterCallback(error) : error;
     } finally {
       isCutShort = signal.isCutShort;
       if (isCutShort) signal.reportVoid();

@@ -10,7 +10,7 @@ import { type NamesOf, readOptions } from '../../base/known-options.ts';
 import { ordinary } from '../../base/prototypes.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
-import { afterCallback, hasCode } from '../backends/calls/failures.ts';
+import { hasCode } from '../backends/calls/failures.ts';
 import { namedKey, strictText } from '../backends/key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { handlerContext, runWork } from '../runtime/handler-context.ts';
@@ -84,51 +84,41 @@ export function once<Result>(
   work: (run: Run) => Result | Promise<Result>,
   options: OnceOptions,
 ): Promise<Result> {
-  return runLockTask(core, 'once', async () => {
+  return runLockTask(core, 'once', async (beforeCallback) => {
     options = readOptions(options, onceOptionNames);
     checkWork(work);
     const { signal, waitMs, keepMs } = options;
     const key = namedKey('once', name);
     checkNumber('keepMs', keepMs, { max: durationMsMax });
-    let hasRun = false;
     const tracked = (run: Run) => {
-      hasRun = true;
+      beforeCallback();
       return work(run);
     };
-    try {
-      for (let runs = 0; ; runs++) {
-        const before = await readDone(
-          core,
-          key,
-          signal,
-          runs === 0 ? getKey : getKeyDespiteOverload,
+    for (let runs = 0; ; runs++) {
+      const before = await readDone(core, key, signal, runs === 0 ? getKey : getKeyDespiteOverload);
+      if (before !== undefined) return resultOf(before, name) as Result;
+      if (runs === runsPerCallMax) {
+        throw new QuorateError(
+          'lock-lost',
+          `once("${name}") lost its lock in ${runs} runs: avoid blocking the event loop, raise sessionTtlMs or use { thread: true }`,
         );
-        if (before !== undefined) return resultOf(before, name) as Result;
-        if (runs === runsPerCallMax) {
-          throw new QuorateError(
-            'lock-lost',
-            `once("${name}") lost its lock in ${runs} runs: avoid blocking the event loop, raise sessionTtlMs or use { thread: true }`,
-          );
-        }
-        if (runs > 0)
-          core.logger.warn(
-            { name, runs },
-            'once() lost its lock before recording completion; running it again',
-          );
-        const held = await traceLockWait(key, () => acquire(core, key, { signal, waitMs }, true));
-        try {
-          let done = await readDone(core, key, signal, getKeyDespiteOverload);
-          if (done === undefined) {
-            const passed = HandlerSignal.of(signal);
-            done = await attempt(core, { key, held, work: tracked, keepMs, passed });
-          }
-          if (done !== undefined) return resultOf(done, name) as Result;
-        } finally {
-          await held.release();
-        }
       }
-    } catch (error) {
-      throw hasRun ? afterCallback(error) : error;
+      if (runs > 0)
+        core.logger.warn(
+          { name, runs },
+          'once() lost its lock before recording completion; running it again',
+        );
+      const held = await traceLockWait(key, () => acquire(core, key, { signal, waitMs }, true));
+      try {
+        let done = await readDone(core, key, signal, getKeyDespiteOverload);
+        if (done === undefined) {
+          const passed = HandlerSignal.of(signal);
+          done = await attempt(core, { key, held, work: tracked, keepMs, passed });
+        }
+        if (done !== undefined) return resultOf(done, name) as Result;
+      } finally {
+        await held.release();
+      }
     }
   });
 }

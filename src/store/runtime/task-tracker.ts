@@ -3,7 +3,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from '../backends/calls/deadline.ts';
-import { hasCode, ownCauseOf } from '../backends/calls/failures.ts';
+import { afterCallback, hasCode, ownCauseOf } from '../backends/calls/failures.ts';
 import type { RetryingClient } from '../backends/calls/retrying-client.ts';
 import { abandoned } from './lock-scopes.ts';
 import type { ShutdownPhase } from './shutdown-phase.ts';
@@ -18,6 +18,9 @@ export function checkWork(work: unknown): void {
 export function isClosingError(error: unknown): boolean {
   return hasCode(error, 'closing') || hasCode(ownCauseOf(error), 'closing');
 }
+
+/** @param beforeCallback says that the application's callback begins. Any later rejection has `maybeApplied`. */
+export type Task<Result> = (beforeCallback: () => void) => Promise<Result>;
 
 const voteCheckMs = 50;
 
@@ -48,9 +51,10 @@ export class TaskTracker {
    * marked as handled: shutting down must not crash a program that never awaited `lead()`.
    * @param isEndless it runs until its signal fires, so a drain does not wait for it
    */
-  run<Result>(task: () => Promise<Result>, isEndless = false, onEnd?: () => void): Promise<Result> {
+  run<Result>(task: Task<Result>, isEndless = false, onEnd?: () => void): Promise<Result> {
     const promise = new Promise<Result>((resolve, reject) => {
       let isRunning = true;
+      let hasCalledBack = false;
       this.#running++;
       if (!isEndless) this.#finite++;
       const subscription = this.#client.closed.subscribe(() => fail(storeClosed()));
@@ -62,14 +66,18 @@ export class TaskTracker {
         if (isRunning) onEnd?.();
         isRunning = false;
       };
-      const fail = (error: unknown): void => {
+      const fail = (cause: unknown): void => {
         done();
-        if (error === abandoned) return;
+        if (cause === abandoned) return;
+        const error = hasCalledBack ? afterCallback(cause) : cause;
         if (!isClosingError(error)) return reject(error);
         promise.catch(() => {});
         this.#deliver(() => reject(error), isEndless);
       };
-      task().then((result) => {
+      const beforeCallback = (): void => {
+        hasCalledBack = true;
+      };
+      task(beforeCallback).then((result) => {
         done();
         resolve(result);
       }, fail);

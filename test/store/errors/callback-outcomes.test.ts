@@ -31,6 +31,15 @@ describe.each<[string, Call]>([
     expect(seen).toMatchObject([{ maybeApplied: false }]);
   });
 
+  it('has maybeApplied if the store closes before its callback has returned', async () => {
+    const { store, sleep, pass, within } = rig();
+    const work = () => sleep(1_000).then(() => store.put('k', ''));
+    const failed = rejects(call(store, work), 'closing');
+    await pass(100);
+    await within(500, store.close({ drainMs: 0, graceMs: 0 }));
+    expect((await within(1_000, failed)).maybeApplied).toBe(true);
+  });
+
   it("passes on the application's own errors as they are", async () => {
     class Own extends QuorateError {}
     for (const error of [new Error('bad'), new Own('timeout', 'mine')])
