@@ -87,7 +87,7 @@ export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options
     const stamper = configured ?? stamperOf(crypto, request.secret);
     const visit = enter(stamping, stamper, request, response);
     const exchange = { request, response, visit };
-    holdResponse(response, {
+    const ended = holdResponse(response, {
       beforeFirstByte(isEnding) {
         if (!isEnding) storeEarly(stamping, exchange, options.unset === 'destroy');
         // The session may have changed since an explicit `writeHead()`.
@@ -102,7 +102,12 @@ export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options
         // The library also calls this to report a failed save.
         if (visit.cookie !== undefined) return next(error);
         entered(sessions, visit, request);
-        response.end = untracking(response, response.end, request);
+        const end = untracking(response, response.end, request);
+        response.end = (...args: unknown[]) => {
+          const result = end(...args);
+          ended();
+          return result;
+        };
         response.writeHead = untracking(response, response.writeHead, request);
         untrackSaves(request);
         next(error);

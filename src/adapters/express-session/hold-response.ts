@@ -23,9 +23,13 @@ export interface Hold {
  */
 const heldBytesMax = 2 ** 20;
 
-export function holdResponse(response: Response, hold: Hold): void {
+/**
+ * @returns a function to call after the library's `end()`. Without a body, that sends nothing until the write
+ *   has settled, when it would be too late to see it fail.
+ */
+export function holdResponse(response: Response, hold: Hold): () => void {
   // The stand-in response of a WebSocket's handshake is not a stream.
-  if (typeof response.cork !== 'function') return;
+  if (typeof response.cork !== 'function') return () => {};
   let state: 'unsent' | 'held' | 'released' = 'unsent';
   let heldBytes = 0;
   const heldCalls: (() => unknown)[] = [];
@@ -39,6 +43,7 @@ export function holdResponse(response: Response, hold: Hold): void {
     }
   };
   const begin = (isEnding: boolean): void => {
+    if (state !== 'unsent') return;
     const writing = hold.beforeFirstByte(isEnding);
     state = writing === undefined ? 'released' : 'held';
     writing?.then(release, () => fail(response, hold.cookieOnFailure(), release));
@@ -49,7 +54,7 @@ export function holdResponse(response: Response, hold: Hold): void {
   const holding =
     (method: 'write' | 'end' | 'flush', send: (...args: never[]) => unknown) =>
     (...args: unknown[]) => {
-      if (state === 'unsent') begin(method === 'end');
+      begin(method === 'end');
       if (state === 'released') return Reflect.apply(send, response, args);
       heldCalls.push(() => Reflect.apply(send, response, args));
       if (method !== 'write') return response;
@@ -60,6 +65,7 @@ export function holdResponse(response: Response, hold: Hold): void {
   response.end = holding('end', response.end);
   if (response.flushHeaders) response.flushHeaders = holding('flush', response.flushHeaders);
   if (response.flush) response.flush = holding('flush', response.flush);
+  return () => begin(true);
 }
 
 /** Adds a cookie to headers that `writeHead()` has formatted, but not sent. Node has no method for that. */

@@ -265,6 +265,16 @@ for (const kind of ['exact', 'local'] as const)
     },
   );
 
+it.each([false, true])('a response without a body shows if its save fails: %s', async (fails) => {
+  const site = await loggedIn();
+  if (fails) site.inject('write', failing('access-denied'));
+  const { status } = await site.open(
+    0,
+    (data, _, response) => add(data) && response.status(204).end(),
+  );
+  expect([status, (await site.data())?.count]).toEqual(fails ? [500, 0] : [204, 1]);
+});
+
 it('a save fails once its expired session has been deleted', async () => {
   const site = await loggedIn();
   const finish = await begin(site, 0, add);
