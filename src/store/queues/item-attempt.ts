@@ -23,7 +23,7 @@ import { decodeKeyValue, jsonText } from '../values/formats.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { MissingPatch } from '../workflows/patch-check.ts';
-import { complete, continueAsNew, suspend } from '../workflows/run-reports.ts';
+import { complete, continueAsNew, preparePostponement, suspend } from '../workflows/run-reports.ts';
 import type { Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
 import { batched } from '../workflows/wake-batches.ts';
@@ -211,7 +211,9 @@ export class ItemAttempt implements TimedAttempt {
     this.#endHandler(isDone ? 'returned' : 'stopped');
     void this.#decide(() => {
       if (isDone) return this.#complete(outcome);
-      return isVoid && postponeMs === undefined ? this.#void() : this.#release(postponeMs ?? 0);
+      if (postponeMs === undefined) return isVoid ? this.#void() : this.#release(0);
+      if (steps === undefined || isVoid) return this.#release(postponeMs);
+      return preparePostponement(steps).then(() => this.#release(postponeMs));
     });
   }
 

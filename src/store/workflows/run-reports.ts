@@ -156,6 +156,11 @@ export async function prepareNextAttempt(runner: StepRunner, error: unknown): Pr
   ]);
 }
 
+/** A plain queue's handler may postpone because a step has failed. A replay of that failure would do so forever. */
+export function preparePostponement(runner: StepRunner): Promise<undefined> {
+  return reopen(runner, runner.caughtSteps.reruns(undefined, runner.history));
+}
+
 async function reopen({ link, commands }: StepRunner, orders: number[]): Promise<undefined> {
   if (orders.length === 0) return;
   const { context, claim, id } = link.host;

@@ -176,6 +176,21 @@ describe("a plain queue's caught step", () => {
       expect(t.seen).toEqual(['call', 'call']);
     });
 
+    it.each(['sleep', 'step'])('runs again if the handler postpones after a %s', async (kind) => {
+      const t = rig('native', { attempts: 1 });
+      if (level) t.cluster.memory.features = featuresBefore(level);
+      void t.queue.work((_, run) =>
+        run
+          .step('call', () => (t.seen.push('call') < 3 ? fail() : undefined))
+          .catch(async () => {
+            await (kind === 'sleep' ? run.sleep('back off', 1_000) : run.step('log', () => {}));
+            run.postpone(1_000);
+          }),
+      );
+      await t.within(10_000, t.queue.result(await t.queue.push(1)));
+      expect(t.seen).toEqual(['call', 'call', 'call']);
+    });
+
     it('stays failed if the replay throws before it reaches the fallback', async () => {
       const t = rig('native', { attempts: 2 });
       if (level) t.cluster.memory.features = featuresBefore(level);
