@@ -200,6 +200,22 @@ describe('revalidate()', () => {
     expect(await replica.found('page', 'key', [tag])).toBe(found);
   });
 
+  test.each([true, false])(
+    'works before and after its store serves, with readLeases %s',
+    async (readLeases) => {
+      const { added, cluster } = fleet();
+      for (const isFirst of [true, false]) {
+        const store = cluster.open();
+        if (isFirst) await revalidate(store, { tags: ['tag'] });
+        const replica = added({ readLeases }, store);
+        await replica.load('page');
+        expect(await replica.found('page')).toBe('fresh');
+        await revalidate(store, { tags: ['tag'] });
+        expect(await replica.found('page')).toBe('miss');
+      }
+    },
+  );
+
   test('rejects if the store does', async () => {
     const { store, inject } = fleet();
     inject('write', failing('access-denied'));

@@ -16,21 +16,19 @@ const ttlMs = 3_600_000;
 /** Limits the writes while revalidations keep coming, or a full store keeps no entry. */
 const renewalPauseMs = 100;
 
-const cacheOf = (store: Store, readLeases: boolean): SharedCache<number> =>
-  store.sharedCache('quorate-next', json<number>(), { readLeases });
+/** A store's handler and its `revalidate()` must agree on the options. Only a process that reads takes a lease. */
+const cacheOf = (store: Store): SharedCache<number> =>
+  store.sharedCache('quorate-next', json<number>(), { readLeases: true });
 
-async function withdrawFrom(cache: SharedCache<number>): Promise<void> {
-  await cache.invalidate({ tags }).catch((error: unknown) => {
-    // Nobody holds a lease on plain etcd.
-    if (!hasCode(error, 'native-store-required')) throw error;
-  });
+/** Every writer calls it, because another replica may have the option. */
+export async function withdrawLeases(store: Store): Promise<void> {
+  await cacheOf(store)
+    .invalidate({ tags })
+    .catch((error: unknown) => {
+      // Nobody holds a lease on plain etcd.
+      if (!hasCode(error, 'native-store-required')) throw error;
+    });
 }
-
-const writerCaches = new WeakMap<Store, SharedCache<number>>();
-
-/** {@link LeasedCheck.withdraw} for a writer that serves no requests. */
-export const withdrawLeases = (store: Store): Promise<void> =>
-  withdrawFrom(writerCaches.getOrInsertComputed(store, () => cacheOf(store, false)));
 
 export class LeasedCheck {
   readonly #core: Core;
@@ -42,9 +40,9 @@ export class LeasedCheck {
   #proven = 0;
   #renewal: Promise<void> | undefined;
 
-  constructor(store: Store, readLeases: boolean, catchUp: () => Promise<void>) {
+  constructor(store: Store, catchUp: () => Promise<void>) {
     this.#core = store.core;
-    this.#cache = cacheOf(store, readLeases);
+    this.#cache = cacheOf(store);
     this.#key = randomId(this.#core.client.backend.random);
     this.#catchUp = catchUp;
   }
@@ -60,11 +58,6 @@ export class LeasedCheck {
     if ((await found) === this.#proven) return;
     await this.#catchUp();
     if (this.#core.executor.cluster.mayUse('native', 'readLeases')) this.#renewal ??= this.#renew();
-  }
-
-  /** Every writer calls it, because another replica may have the option. */
-  withdraw(): Promise<void> {
-    return withdrawFrom(this.#cache);
   }
 
   async #renew(): Promise<void> {

@@ -13,7 +13,7 @@ import { Feed } from '../../store/local/feed.ts';
 import type { Core } from '../../store/runtime/core.ts';
 import type { Store } from '../../store/store.ts';
 import { DateMarks } from './date-marks.ts';
-import { LeasedCheck } from './leased-check.ts';
+import { LeasedCheck, withdrawLeases } from './leased-check.ts';
 import { putRevalidations } from './put-revalidations.ts';
 import {
   head,
@@ -35,8 +35,8 @@ export class StoredTags {
   readonly #listed = Promise.withResolvers<void>();
   /** Resolves once the tags are known. */
   readonly listed = this.#listed.promise;
-  readonly #leased: LeasedCheck;
-  readonly #readLeases: boolean;
+  readonly #store: Store;
+  readonly #leased: LeasedCheck | undefined;
   /** `#times` has every revalidation up to this revision. */
   #applied = -1;
   #advanced = new CancelController();
@@ -48,8 +48,8 @@ export class StoredTags {
     this.core = store.core;
     this.#times = times;
     this.#marks = new DateMarks(this.core);
-    this.#readLeases = readLeases;
-    this.#leased = new LeasedCheck(store, readLeases, () => this.catchUp());
+    this.#store = store;
+    this.#leased = readLeases ? new LeasedCheck(store, () => this.catchUp()) : undefined;
     const feed: Feed = new Feed(this.core.client, {
       range,
       isSingleKey: true,
@@ -64,7 +64,7 @@ export class StoredTags {
 
   /** Resolves once this process has every acknowledged revalidation. Undefined if it has already. */
   check(): Promise<void> | undefined {
-    return this.#readLeases ? this.#leased.run() : this.catchUp();
+    return this.#leased ? this.#leased.run() : this.catchUp();
   }
 
   /** Like {@link StoredTags.check}, and always asks the cluster. */
@@ -86,7 +86,7 @@ export class StoredTags {
     const task = { action: 'send a revalidation of Next.js' };
     try {
       await putRevalidations(this.core, revalidations, (put) => client.supervise(task, put));
-      await client.supervise(task, () => this.#leased.withdraw());
+      await client.supervise(task, () => withdrawLeases(this.#store));
     } catch (err) {
       logger.error(
         { err, tags: revalidations.length },
