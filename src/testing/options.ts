@@ -128,6 +128,12 @@ export function readSettings(given: AnyOptions): Settings {
   for (const name of ['start', 'workload'] as const)
     if (options[name] === undefined) throw wrongValue(name, undefined, 'a function');
   for (const kind of faults) readValue('a fault kind', String(kind), faultKinds);
+  if (faults.length > 0 && faults.every((kind) => kind === 'give-up'))
+    throw wrongValue(
+      'the only fault',
+      'give-up',
+      "combined with one that cuts requests off, as in ['crash', 'give-up']",
+    );
   checkInteger('instances', instances, 1);
   checkInteger('calls', options.calls, 1);
   checkNumber('settleMs', settleMs, { max: 365 * 86_400_000 });

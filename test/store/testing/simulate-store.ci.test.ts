@@ -337,6 +337,7 @@ it("recover: 'manual' injects a recovery only if faults lists it", async () => {
 it.each<[object, string]>([
   [{ settle: 1 }, 'did you mean `settleMs`'],
   [{ faults: ['crashes'] }, 'one of crash, lost-reply'],
+  [{ faults: ['give-up'] }, "as in ['crash', 'give-up']"],
   [{ recover: true }, 'one of auto, manual'],
   [{ instances: 0 }, 'instances is 0'],
   [{ seeds: 0 }, 'seeds is 0'],
