@@ -58,6 +58,12 @@ export function buildBeganMs(serverDistDir: string): number | undefined {
  * @throws QuorateError `file-not-found`
  */
 export function addToTraces(build: NextBuild, isStandalone: boolean): void {
+  if (Object.hasOwn(process.versions, 'pnp')) {
+    if (!isStandalone) return;
+    const text =
+      "could not add Quorate to the standalone output, because Yarn's Plug'n'Play installs no node_modules: set `nodeLinker: node-modules` in .yarnrc.yml";
+    throw new QuorateError('file-not-found', text);
+  }
   const distDir = realpathSync(build.distDir);
   const packages = new PackageFiles();
   packages.addQuorate();

@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { withQuorate } from '../../../src/next.ts';
-import { buildBeganMs } from '../../../src/platform/next-output.ts';
+import { addToTraces, buildBeganMs } from '../../../src/platform/next-output.ts';
 import { rejects } from '../support/rig.ts';
 
 const handler = 'export default class { static updateTags() {} }';
@@ -79,6 +79,16 @@ test('the build fails if a package cannot be resolved', async () => {
     'node_modules/@azure/identity/package.json': manifest('lost-helper'),
   });
   await rejects(build, 'file-not-found', 'could not resolve lost-helper');
+});
+
+test("with Yarn's Plug'n'Play, only standalone output fails, and names the setting", async () => {
+  const { build, folders } = project({
+    'node_modules/@azure/identity/package.json': manifest('zipped-helper'),
+  });
+  Object.assign(process.versions, { pnp: '3' });
+  onTestFinished(() => void Reflect.deleteProperty(process.versions, 'pnp'));
+  await rejects(build, 'file-not-found', 'nodeLinker: node-modules');
+  expect(() => addToTraces(folders, false)).not.toThrow();
 });
 
 test.each([
