@@ -1,7 +1,7 @@
 /** `quorate/next`: makes a revalidation in Next.js reach every replica. */
 import { notConfigured } from './adapters/next/config.ts';
 import { sharedHandler, unsharedHandler } from './adapters/next/handler.ts';
-import { guardJobs } from './adapters/next/job-guard.ts';
+import { guardLateRevalidations } from './adapters/next/late-revalidations.ts';
 import { type NextModules, nextModules } from './adapters/next/next-modules.ts';
 import { NextRequests } from './adapters/next/next-requests.ts';
 import { wrapServer } from './adapters/next/next-server.ts';
@@ -103,6 +103,6 @@ export function cacheHandler(
     return unsharedHandler(next);
   }
   if (!__NEXT_DEV_SERVER) return share(next, open, readLeases, wrapNext);
-  if (wrapNext) guardJobs(next.workAsyncStorage);
+  if (wrapNext) guardLateRevalidations(next.workAsyncStorage);
   return unsharedHandler(next);
 }

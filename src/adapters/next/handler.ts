@@ -3,7 +3,7 @@
  * `cacheHandlers`. Next's own caches hold the entries, and `tag-times.ts` decides which of them may be served.
  */
 import { notConfigured } from './config.ts';
-import { guardJobs } from './job-guard.ts';
+import { guardLateRevalidations } from './late-revalidations.ts';
 import type {
   Durations,
   FileCache,
@@ -160,7 +160,7 @@ function functionHandler(
   const storage = wrapsNext ? next.workAsyncStorage : undefined;
   tags.onStart(() => {
     if (storage === undefined) return;
-    guardJobs(storage);
+    guardLateRevalidations(storage);
     const run = storage.run.bind(storage);
     storage.run = (work, ...rest) => {
       if (work) work.completedCacheInvocations ??= new RequestCalls(work, tags, loads);

@@ -54,6 +54,14 @@ export interface CallResult {
 export interface WorkStore {
   readonly pendingCacheInvocations?: Map<string, Promise<CallResult>>;
   pendingRevalidatedTags?: unknown[];
+  readonly incrementalCache?: unknown;
+  readonly cacheLifeProfiles?: unknown;
+  readonly afterContext?: {
+    readonly isRequestClosed: boolean;
+    executeRevalidations(work: WorkStore): unknown;
+    /** As `after()` with a promise: a shutdown waits for it, and its failure is logged. */
+    addThenable(task: Promise<unknown>): void;
+  };
   completedCacheInvocations?: Map<string, Promise<CallResult>>;
 }
 
@@ -116,7 +124,7 @@ export interface NextModules {
   checkSources(textOf: (name: string) => string): void;
 }
 
-/** If Next renamed one of them, requests would silently join old loads. */
+/** If Next renamed one of them, requests would silently join old loads, or lose a late revalidation. */
 const usedNames = {
   'use-cache/use-cache-wrapper': [
     'completedCacheInvocations',
@@ -125,6 +133,7 @@ const usedNames = {
   ],
   'route-modules/route-module': ['getResponseCache', 'prepare(req, res'],
   'web/spec-extension/revalidate': ['pendingRevalidatedTags.push'],
+  'after/after-context': ['isRequestClosed', 'executeRevalidations(workStore)', 'addThenable'],
   'route-modules/app-route/module': ['async handle'],
   'load-components': ['routeModule'],
   'next-server': ['isAppPath'],

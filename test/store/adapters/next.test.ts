@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { guardJobs } from '../../../src/adapters/next/job-guard.ts';
+import { guardLateRevalidations } from '../../../src/adapters/next/late-revalidations.ts';
 import {
   type NextModules,
   type NextServer,
@@ -164,17 +164,19 @@ test.each([
   },
 );
 
+/** Uses the request's list as Next's `revalidateTag()` does. */
+function revalidateIn(request: WorkStore, tag: string): void {
+  request.pendingRevalidatedTags ??= [];
+  if (request.pendingRevalidatedTags.findIndex((each) => Object.is(each, tag)) < 0)
+    request.pendingRevalidatedTags.push(tag);
+}
+
 test("Next's revalidations throw in a job that a request's worker runs, but not in its once()", async () => {
   const storage = new AsyncLocalStorage<WorkStore>();
   const store = memoryStore();
   onTestFinished(() => store.close());
-  guardJobs(storage as NextModules['workAsyncStorage']);
-  const revalidateTag = (tag: string) => {
-    const request = storage.getStore()!;
-    request.pendingRevalidatedTags ??= [];
-    if (request.pendingRevalidatedTags.findIndex((each) => Object.is(each, tag)) < 0)
-      request.pendingRevalidatedTags.push(tag);
-  };
+  guardLateRevalidations(storage as NextModules['workAsyncStorage']);
+  const revalidateTag = (tag: string) => revalidateIn(storage.getStore()!, tag);
   const request: WorkStore = {};
   const imports = store.queue('imports', undefined, { attempts: 1 });
   await storage.run(request, async () => {
@@ -185,6 +187,32 @@ test("Next's revalidations throw in a job that a request's worker runs, but not 
     'revalidate() of quorate/next',
   );
   expect(request.pendingRevalidatedTags).toEqual(['tag']);
+});
+
+test("Next's revalidations are sent from a watch that outlives its request, also repeated ones", async () => {
+  const storage = new AsyncLocalStorage<WorkStore>();
+  guardLateRevalidations(storage as NextModules['workAsyncStorage']);
+  const sent: unknown[] = [];
+  const tasks: Promise<unknown>[] = [];
+  const afterContext = {
+    isRequestClosed: false,
+    executeRevalidations: (work: WorkStore) => sent.push(work.pendingRevalidatedTags),
+    addThenable: (task: Promise<unknown>) => void tasks.push(task),
+  };
+  const request: WorkStore = { afterContext };
+  const onChange = storage.run(request, () =>
+    AsyncLocalStorage.bind(async (...tags: string[]) => {
+      for (const tag of tags) revalidateIn(storage.getStore()!, tag);
+      await Promise.all(tasks);
+    }),
+  );
+  await onChange('a');
+  expect(sent).toEqual([]);
+  afterContext.isRequestClosed = true;
+  await onChange('a', 'b');
+  await onChange('b');
+  expect(sent).toEqual([['a', 'b'], ['b']]);
+  expect(Array.from(request.pendingRevalidatedTags!)).toEqual(['a', 'b']);
 });
 
 /** A route of a server that Quorate has wrapped. */
