@@ -182,7 +182,7 @@ describe("a request's 'use cache' call", () => {
     const work = { completedCacheInvocations: requestOn(other).completed };
     await b.revalidate(['tag']);
     const found = a.next.workAsyncStorage.run(work, () => a.found('function'));
-    await delay(20).then(release);
+    await delay(20).then(() => release());
     expect(await found).toBe('miss');
   });
 
@@ -306,6 +306,30 @@ test('a blocked event loop is not taken for an outage', async () => {
 });
 
 describe('a revalidation', () => {
+  test.each([
+    [6, 'miss'],
+    [20, 'fresh'],
+  ])(
+    'behind %i others that arrive slowly leaves a request with %s within a second',
+    async (others, found) => {
+      const { a, b, store, pass } = replicas();
+      const release = holdWatches(store);
+      await a.load('function');
+      await pass(1_000);
+      release(Infinity);
+      await pass(1_000);
+      for (let at = 0; at < others; at++) await b.revalidate([`other-${at}`]);
+      await b.revalidate(['tag']);
+      let result: string | undefined;
+      void a.found('function').then((each) => (result = each));
+      for (let at = 0; at < 11; at++) {
+        await pass(100);
+        release(1);
+      }
+      expect(result).toBe(found);
+    },
+  );
+
   test.each([
     ['is rejected', failing('access-denied')],
     ['loses its reply', losingReply],

@@ -146,8 +146,8 @@ export function nextReplica(
   };
 }
 
-/** Holds back what the store's watches receive, until the returned function is called. */
-export function holdWatches({ core }: Store): () => void {
+/** Holds back what the store's watches receive, until the returned function is called. With a `count`, that lets only so many through. */
+export function holdWatches({ core }: Store): (count?: number) => void {
   const { backend } = core.client;
   const watch = backend.watch.bind(backend);
   let held: (() => unknown)[] | undefined = [];
@@ -157,9 +157,9 @@ export function holdWatches({ core }: Store): () => void {
       received: (...args) =>
         held ? held.push(() => receiver.received(...args)) > 0 : receiver.received(...args),
     });
-  return () => {
-    for (const deliver of held ?? []) deliver();
-    held = undefined;
+  return (count) => {
+    for (const deliver of held?.splice(0, count ?? Infinity) ?? []) deliver();
+    if (count === undefined) held = undefined;
   };
 }
 

@@ -31,6 +31,8 @@ export interface SharedTagsInit {
 /** Waits are counted in slices, so that a render that blocks the event loop is not taken for an outage. */
 const sliceMs = 25;
 const checkSlices = 8;
+/** If revalidations arrive meanwhile, a slow check is behind a burst of them, and the cluster is up. */
+const burstSlices = 40;
 /** While the cluster responds to reads, a write may still wait for a disk or a lease. */
 const acknowledgementSlices = 80;
 const reopenMs = 5_000;
@@ -136,7 +138,10 @@ export class SharedTags {
       () => 'failed',
     );
     let result: string | undefined;
-    for (let slice = 0; slice < checkSlices && result === undefined; slice++)
+    const received = () => this.#stored?.received ?? 0;
+    const before = received();
+    const slices = () => (received() === before ? checkSlices : burstSlices);
+    for (let slice = 0; slice < slices() && result === undefined; slice++)
       result = await waitAtMost(this.#init.clock, sliceMs, outcome);
     if (result !== 'done' && this.#state === 'responsive') void this.#recover();
   }

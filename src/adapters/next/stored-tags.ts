@@ -30,6 +30,8 @@ const checkMsMax = 2_000;
 
 export class StoredTags {
   readonly core: Core;
+  /** Counts the revalidations that the watch has delivered. */
+  received = 0;
   readonly #times: TagTimes;
   readonly #marks: DateMarks;
   readonly #listed = Promise.withResolvers<void>();
@@ -139,6 +141,7 @@ export class StoredTags {
   #noteChange(kv: KeyValue): void {
     if (kv.key.length === head.length || this.#marks.note(kv)) return;
     const stored = parseWithHistory(kv);
+    this.received++;
     this.#marks.expect(stored.written);
     this.#times.note(stored, { revision: kv.modRevision, dateMs: Infinity });
   }
