@@ -7,6 +7,7 @@
  * **queued** load, which begins after their calls.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
+import { getter } from '../../base/prototypes.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
 import { waitAtMost } from '../../ports/sleep.ts';
 import { aborted, Deadline, storeClosed } from '../backends/calls/deadline.ts';
@@ -65,6 +66,7 @@ interface Load {
   /** Resolves when it has ended, or has no caller left. */
   readonly detached: PromiseWithResolvers<void>;
   readonly abort: AbortController;
+  hasTakenSignal: boolean;
   /** The loads that it is queued behind, or that its loader has asked for, at any depth. */
   readonly awaited: Set<Load>;
   readonly callers: Set<Caller>;
@@ -88,7 +90,7 @@ export class Loads {
 
   async getOrLoad<Value>(call: Call<Value>): Promise<Outcome<Value>> {
     const { core, values } = this.#init;
-    const name = JSON.stringify([call.key, ...call.tags.toSorted()]);
+    const name = JSON.stringify(call.tags.length ? [call.key, ...call.tags.toSorted()] : call.key);
     const number = ++this.#starts;
     const earlier = this.#running.get(name);
     const deadline = new Deadline(core.client, { signal: call.signal });
@@ -155,12 +157,17 @@ export class Loads {
   #start(name: string, call: Call<unknown>, ticket: Ticket | undefined, mayQueue: boolean): Load {
     const { key } = call;
     const load: Load = {
-      ...{ key, name, ticket, state: 'queued', patienceMs: patienceMsMin },
+      key,
+      name,
+      ticket,
+      state: 'queued',
+      patienceMs: patienceMsMin,
       number: Number.POSITIVE_INFINITY,
       overdueAtMs: Number.POSITIVE_INFINITY,
       result: Promise.withResolvers(),
       detached: Promise.withResolvers(),
       abort: new AbortController(),
+      hasTakenSignal: false,
       awaited: new Set(),
       callers: new Set(),
     };
@@ -201,19 +208,12 @@ export class Loads {
     load.state = 'loading';
     load.number = ++this.#starts;
     load.overdueAtMs = nowMs + load.patienceMs;
-    let hasTakenSignal = false;
-    const context = {
-      get signal(): AbortSignal {
-        hasTakenSignal = true;
-        return load.abort.signal;
-      },
-    };
     let whole: { readonly value: Loaded } | undefined;
     try {
       const loads = [...ownLoads(), load];
-      const value = await handlerContext.extend({ loads }, () => call.load(context));
+      const value = await handlerContext.extend({ loads }, () => call.load(contextOf(load)));
       // A loader that has seen its signal may have stopped halfway.
-      if (!hasTakenSignal || !load.abort.signal.aborted) whole = { value };
+      if (!load.hasTakenSignal || !load.abort.signal.aborted) whole = { value };
     } finally {
       load.state = 'returned';
       if (load.ticket) await this.#briefly(this.#store(call, load.ticket, whole?.value));
@@ -279,6 +279,19 @@ export class Loads {
     const reported = work.catch((error: unknown) => void report(error));
     return waitAtMost(core.clock, Math.min(waitMs, timerDelayMsMax), reported);
   }
+}
+
+const source = Symbol('load');
+/** One descriptor for all loads: V8 makes an object with its own getter function a slow dictionary. */
+const signalProperty = getter(function (this: { [source]: Load }) {
+  this[source].hasTakenSignal = true;
+  return this[source].abort.signal;
+});
+
+/** A loader's argument. Spreading it takes the signal. */
+function contextOf(load: Load): { readonly signal: AbortSignal } {
+  const context = Object.defineProperty({}, source, { value: load });
+  return Object.defineProperty(context, 'signal', signalProperty) as { signal: AbortSignal };
 }
 
 /** The loads whose loaders have called the running code. */

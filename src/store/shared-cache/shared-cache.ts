@@ -168,15 +168,18 @@ export class SharedCache<Value, Given = Value> {
     checkKey(key);
     if (typeof load !== 'function') throw wrongType('the loader', load, 'a function');
     const { signal } = options;
-    const lifetime = lifetimeOf(options);
+    const { ttlMs, tags } = lifetimeOf(options);
     if (signal?.aborted) throw aborted(signal.reason);
     const leased = this.#state.leased(key);
     if (leased) this.#state.loads.shareHit(key, leased);
     const hit = leased && (await this.#decode(leased));
     if (hit !== undefined) return this.#counted(hit);
     const found = await this.#state.loads.getOrLoad({
-      ...{ key, signal, ...lifetime },
-      read: (decode, onFound) => this.#read(key, decode, lifetime.tags, onFound),
+      key,
+      signal,
+      ttlMs,
+      tags,
+      read: (decode, onFound) => this.#read(key, decode, tags, onFound),
       decode: this.#decode,
       load: async (context) => {
         const value = await load(context);
