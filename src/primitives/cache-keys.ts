@@ -55,8 +55,11 @@ export const getCacheKey = rule({
     view.authorize('read', slot);
     const { records } = native(view, 'a shared cache');
     const rows = CacheRows.toRead(records, cacheOf(slot));
-    // A client takes a negative number for that of a load: it misses, and shares its loads until the number changes.
-    if (rows !== undefined) return [-1 - rows.get(addressOf(numberOf(slot), id))[2]];
+    if (rows !== undefined) {
+      const [, , lastWrite] = rows.get(addressOf(numberOf(slot), id));
+      // A client takes a negative number for that of a load: it misses, and shares its loads until the number changes.
+      return [-1 - Math.max(lastWrite, rows.totals.forgottenRoughly)];
+    }
     const [, writeId, , expiresMs] = counterOf(records, slot, id);
     return expiresMs === 0 ? [writeId] : [writeId, expiresMs - view.nowMs];
   },

@@ -6,7 +6,7 @@
  * have a row for each page below, with its lowest order and expiry. They lead to the row to evict.
  *
  * A load may store its value only if the key was not written meanwhile, even if its row is gone again. So
- * further pages keep the orders of about 30,000 recently removed keys, and the totals a bound for all others.
+ * further pages keep the orders of about 25,000 recently removed keys, and the totals a bound for all others.
  */
 import type { ByteString } from './byte-string.ts';
 import { cacheHeadPrefix, counterPrefix } from './record-keys.ts';
@@ -115,9 +115,18 @@ interface Totals {
   lastOrder: number;
   /** At least the order of every write that no page has any more. */
   forgotten: number;
+  /** At least `forgotten`. It rises in few, large steps, because clients of 0.9 share a load only while it is unchanged. */
+  forgottenRoughly: number;
   /** Whether the latest write found the store full. A query cannot ask that. */
   wasFull: boolean;
 }
+
+/**
+ * The keys of pages, by cache and page. Building and hashing one costs more than the search in its page.
+ * It is emptied at `pageKeysLengthMax` characters, which is enough for ten caches.
+ */
+const pageKeys = { byRoot: new Map<ByteString, Map<number, ByteString>>(), length: 0 };
+const pageKeysLengthMax = 2 ** 20;
 
 type Freed = readonly [address: number, order: number];
 
@@ -125,11 +134,20 @@ export class CacheRows {
   readonly totals: Totals;
   readonly #records: Records;
   readonly #root: ByteString;
+  readonly #keys: Map<number, ByteString>;
 
   private constructor(records: Records, root: ByteString, totals: Totals) {
     this.#records = records;
     this.#root = root;
     this.totals = totals;
+    if (pageKeys.length > pageKeysLengthMax) {
+      pageKeys.byRoot.clear();
+      pageKeys.length = 0;
+    }
+    this.#keys = pageKeys.byRoot.getOrInsertComputed(root, () => {
+      pageKeys.length += root.length;
+      return new Map();
+    });
   }
 
   /** Undefined until the cache's first write at the level. From then on, only the rows count. */
@@ -147,7 +165,8 @@ export class CacheRows {
       if (!view.exists(headOf(cache))) return undefined;
       // A load that began in a cluster that has since been recreated must not find its order again.
       const order = Math.min(Math.floor(view.nowMs) * 1_024, 2 ** 52);
-      records.set<Totals>(root, { size: 0, lastOrder: order, forgotten: order, wasFull: false });
+      const orders = { lastOrder: order, forgotten: order, forgottenRoughly: order };
+      records.set<Totals>(root, { size: 0, ...orders, wasFull: false });
     }
     const totals = records.edit<Totals>(root);
     totals.wasFull = view.isFull;
@@ -237,11 +256,11 @@ export class CacheRows {
     this.#records.edit(this.#keyOf(removed.level, index), at < 0 ? rowBytes : 0);
   }
 
-  /** The bound rises in few, large steps, because clients of 0.9 share a load only while it is unchanged. */
   #forget(order: number): void {
     const { totals } = this;
-    if (order > totals.forgotten)
-      totals.forgotten = order + Math.floor((totals.lastOrder - order) / 8);
+    totals.forgotten = Math.max(totals.forgotten, order);
+    if (order > totals.forgottenRoughly)
+      totals.forgottenRoughly = order + Math.floor((totals.lastOrder - order) / 8);
   }
 
   #freeOldest(): void {
@@ -304,6 +323,12 @@ export class CacheRows {
   }
 
   #keyOf(level: number, index: number): ByteString {
-    return `${this.#root}${level}/${index}`;
+    const id = 8 * index + level;
+    let key = this.#keys.get(id);
+    if (key !== undefined) return key;
+    key = `${this.#root}${level}/${index}`;
+    this.#keys.set(id, key);
+    pageKeys.length += key.length;
+    return key;
   }
 }

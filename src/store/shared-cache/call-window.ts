@@ -2,11 +2,13 @@
  * Sends calls in order, a limited number at a time, in batches of their own. So a flood of cache calls
  * neither delays the store's other calls, nor uses up their `pendingBytesMax`.
  */
+import { endOfTurn } from '../../ports/sleep.ts';
 import type { Rule } from '../../primitives/view.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { Executor } from '../runtime/executor.ts';
 import { callBytes } from '../runtime/pending-bytes.ts';
+import { perStore } from '../runtime/per-store.ts';
 
 /** A call counts once for each of its keys and tags. The last one may exceed the limit. */
 const inFlightMax = 256;
@@ -15,12 +17,23 @@ const allowanceParts = 16;
 /** A caller's timeout ends only its wait, so a delete still applies in its place after an outage. */
 const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
 const noBlobs: readonly Uint8Array[] = [];
+/** The callers of a reply go on in its turn. From this size, a turn therefore gets only one. */
+const largeReplyMin = 64;
+
+/** Runs each callback in a turn of its own: at once, unless another has just run. */
+const turnsOf = perStore(({ clock }: Core) => {
+  let turn = Promise.resolve();
+  return (callback: () => void): void => {
+    turn = turn.then(callback).then(() => endOfTurn(clock));
+  };
+});
 
 export class CallWindow {
   /** For a rare call that has limits of its own. It too must stay out of the store's batches. */
   readonly executor: Executor;
   /** The size of the calls that have not been sent. */
   waiting = 0;
+  readonly #inOwnTurn: (callback: () => void) => void;
   #free: number;
   /** A queue of two stacks: `#older` is reversed. */
   #newer: (() => void)[] = [];
@@ -28,6 +41,7 @@ export class CallWindow {
 
   constructor(core: Core) {
     this.executor = new Executor(core, core.executor.cluster);
+    this.#inOwnTurn = turnsOf(core);
     const affordable = Math.ceil(core.pendingBytes.max / allowanceParts / callBytes);
     this.#free = Math.min(inFlightMax, affordable);
   }
@@ -44,7 +58,10 @@ export class CallWindow {
         this.waiting -= size;
         this.#free -= size;
         this.executor.send(rule, args, noTimeout, blobs, {
-          resolve: (reply) => resolve(this.#ended(size, reply)),
+          resolve: (reply) => {
+            if (size < largeReplyMin) resolve(this.#ended(size, reply));
+            else this.#inOwnTurn(() => resolve(this.#ended(size, reply)));
+          },
           reject: (error) => reject(this.#ended(size, error)),
         });
       });

@@ -13,6 +13,7 @@ import {
   writeCache,
 } from '../../primitives/cache-rules.ts';
 import { hasCode } from '../backends/calls/failures.ts';
+import type { Reply } from '../runtime/calls.ts';
 import {
   type Found,
   type Issued,
@@ -29,6 +30,8 @@ import type { Change, Described } from './write-part.ts';
 
 /** A value with more is too large to be cached. */
 const tagsMax = cacheCallMax.tags - partSize;
+/** The loads of one response all begin in its turn, so this bounds how long they block the event loop. */
+const readSize = 100;
 
 interface Response<Result> {
   readonly result: Result;
@@ -66,8 +69,8 @@ class Request<Row, Result> {
     return this.rows.length + this.#tags;
   }
 
-  takes(count: number): boolean {
-    return !this.#isSent && this.size < partSize && count === this.count;
+  takes(count: number, sizeMax: number): boolean {
+    return !this.#isSent && this.size < sizeMax && count === this.count;
   }
 
   /** The position of the tag set. @param versions those that a load depends on */
@@ -134,8 +137,9 @@ export class RowCounters implements KeyCounters {
   }
 
   read(key: string, tags: readonly string[], count: number): Promise<Found> {
-    const { counters } = this.#init;
-    if (!this.#read?.takes(count)) this.#read = new Request(count, counters.era, this.#sendRead);
+    const { core, counters } = this.#init;
+    if (!this.#read?.takes(count, readSize))
+      this.#read = new Request(count, counters.era, this.#sendRead);
     const request = this.#read;
     const at = request.rows.push(addressOfKey(key, count)) - 1;
     const tagSet = tags.length > tagsMax ? -1 : request.placeOf(tags);
@@ -145,6 +149,8 @@ export class RowCounters implements KeyCounters {
       // After a restore, the versions may belong to either era.
       const proof = request.era === counters.era ? proofs[tagSet] : undefined;
       const isTicket = proof !== undefined && result.lastOrder !== null;
+      // Members answer this query at any level, so missing rows are the only sign of a restore from below it.
+      if (result.lastOrder === null) core.executor.cluster.refreshFeatures();
       const ticket = isTicket ? new RowTicket(this, response, at, tagSet) : undefined;
       return { writeId, leftMs: leftMs ?? Number.POSITIVE_INFINITY, tags, proof, ticket };
     });
@@ -204,36 +210,36 @@ export class RowCounters implements KeyCounters {
 
   #openWrite(): Write {
     const { count, era } = this.#init.counters;
-    if (!this.#write?.takes(count)) this.#write = new Request(count, era, this.#sendWrite);
+    if (!this.#write?.takes(count, partSize))
+      this.#write = new Request(count, era, this.#sendWrite);
     return this.#write;
   }
 
-  readonly #sendRead = async (request: Read): Promise<Response<CacheRead>> => {
+  readonly #sendRead = (request: Read): Promise<Response<CacheRead>> => {
     const { layout, windows } = this.#init;
     const args = [layout.counterPrefix, request.tagSets, request.rows] as const;
-    const { value } = await windows.reads.run(readCache, args, undefined, request.size);
-    return this.#responseOf(request, value);
+    return this.#responseOf(request, windows.reads.run(readCache, args, undefined, request.size));
   };
 
-  readonly #sendWrite = async (request: Write): Promise<Response<CacheWritten>> => {
-    const { core, layout, counters, windows } = this.#init;
+  readonly #sendWrite = (request: Write): Promise<Response<CacheWritten>> => {
+    const { layout, counters, windows } = this.#init;
     const args = [layout.counterPrefix, request.tagSets, request.rows, request.count] as const;
     counters.sweepOnce();
-    try {
-      const { value } = await windows.writes.run(writeCache, args, undefined, request.size || 1);
-      return this.#responseOf(request, value);
-    } catch (error) {
+    const reply = windows.writes.run(writeCache, args, undefined, request.size || 1);
+    return this.#responseOf(request, reply);
+  };
+
+  async #responseOf<Result extends CacheVersions>(
+    { count, era }: Read | Write,
+    reply: Promise<Reply<Result>>,
+  ): Promise<Response<Result>> {
+    const { core, counters } = this.#init;
+    const { value: result } = await reply.catch((error: unknown) => {
       // A restore may have taken the level back.
       if (hasCode(error, 'unknown-command')) core.executor.cluster.refreshFeatures();
       throw error;
-    }
-  };
-
-  #responseOf<Result extends CacheVersions>(
-    { count, era }: Read | Write,
-    result: Result,
-  ): Response<Result> {
-    const isValid = this.#init.counters.learn(result.head, count);
+    });
+    const isValid = counters.learn(result.head, count);
     const proofs = isValid ? result.versions.map((versions) => `${era} ${versions}`) : [];
     return { result, proofs, isValid };
   }

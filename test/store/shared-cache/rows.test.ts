@@ -3,11 +3,14 @@ import { expect, it, vi } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { wideTextHash } from '../../../src/base/text-hash.ts';
-import { getCacheKey, setCacheKey } from '../../../src/primitives/cache-keys.ts';
+import { endOfTurn } from '../../../src/ports/sleep.ts';
+import { getCacheKey, lingerMs, setCacheKey } from '../../../src/primitives/cache-keys.ts';
 import { addressOf, CacheRows } from '../../../src/primitives/cache-rows.ts';
 import { type CacheRow, readCache, writeCache } from '../../../src/primitives/cache-rules.ts';
 import { getCounter } from '../../../src/primitives/counter.ts';
+import { recheckMs } from '../../../src/store/runtime/cluster-mode.ts';
 import { addressOfKey, Layout } from '../../../src/store/shared-cache/layout.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { forever, losingReply, numbers, rejects } from '../support/rig.ts';
 import { belowLevel, caches } from './caches.ts';
 
@@ -113,6 +116,45 @@ it('in a cache at its limit, writes of other keys do not cancel a load', async (
   end.resolve('loaded');
   await Promise.all(calls);
   expect([load.mock.calls.length, await there.get('slow')]).toEqual([1, 'loaded']);
+});
+
+it('freeing a row that expired long ago does not cancel a later load', async () => {
+  const { here, there, pass } = await warm();
+  await here.set('brief', '', { ttlMs: 1 });
+  await pass(lingerMs + 1_000);
+  await here.getOrSet('slow', async () => {
+    await there.setMany(numbers(20).map((at) => ({ key: `${at}`, value: '' })));
+    return 'loaded';
+  });
+  expect(await there.get('slow')).toBe('loaded');
+});
+
+it('a burst of misses goes on in turns of 100', async () => {
+  const { here, cluster } = await warm();
+  let steps = 0;
+  let hasEnded = false;
+  const calls = numbers(1_000).map((at) =>
+    here.getOrSet(`${at}`, () => `${steps++}`).then(() => steps++),
+  );
+  const ended = Promise.all(calls).finally(() => (hasEnded = true));
+  const perTurn: number[] = [];
+  for (; !hasEnded; steps = 0) {
+    await endOfTurn(cluster.clock);
+    perTurn.push(steps);
+  }
+  await ended;
+  expect(Math.max(...perTurn)).toBe(100);
+});
+
+it('a process that only reads notices that a restore has taken the level back', async () => {
+  const { here, cluster, pass, open } = caches();
+  await here.get('a');
+  cluster.memory.features = featuresBefore('release-0.10');
+  await open(cluster.open()).set('a', 'new');
+  await pass(recheckMs);
+  await here.get('a');
+  await pass(10);
+  expect(await here.get('a')).toBe('new');
 });
 
 it('a full store shares a load until a write, and stores again once it has space', async () => {
