@@ -7,8 +7,9 @@ import { localSessions } from 'quorate/express-session';
 import { runService } from 'quorate/service';
 import { eventStream, json, machine, map } from 'quorate/store';
 import { liveHeapBytes } from './live-heap.mjs';
+import { startEvents } from './mixed-use-events.mjs';
 
-const [dataDir = '', bucket = ''] = process.argv.slice(2);
+const [dataDir = '', bucket = '', database = ''] = process.argv.slice(2);
 /** @type {import('quorate/service').ServiceOptions} */
 const options = {
   port: 0,
@@ -68,6 +69,7 @@ await runService(options, async ({ store, server }) => {
   store.schedule('report', '* * * * *', ({ time, writes }) =>
     writes.put('reported', time.toISOString()),
   );
+  const events = startEvents(store, database);
 
   const app = express();
   app.get('/memory', (_request, response) => {
@@ -76,14 +78,19 @@ await runService(options, async ({ store, server }) => {
   });
   app.get('/live-heap', async (_request, response) => response.json(await liveHeapBytes()));
   app.get('/unfinished', async (_request, response) =>
-    response.json((await receipts.size()) + (await orders.size()) + (await answers.size())),
+    response.json(
+      (await receipts.size()) +
+        (await orders.size()) +
+        (await answers.size()) +
+        (await events.unfinished()),
+    ),
   );
   app.get('/books', async (_request, response) => {
     const finished = [];
     for await (const { key } of done.entries()) finished.push(key);
     const reminded = [];
     for await (const { id } of reminders.schedules.list()) reminded.push(id);
-    response.json({ ...(await till.queries.all()), finished, reminded, viewed });
+    response.json({ ...(await till.queries.all()), ...events.books(), finished, reminded, viewed });
   });
 
   app.get('/answers/:id', (request, response) =>
@@ -121,6 +128,11 @@ await runService(options, async ({ store, server }) => {
   });
   app.put('/answers/:id', async ({ params: { id }, query }, response) => {
     await answers.push(`${query.words}`.split(','), { id });
+    response.json(null);
+  });
+  app.put('/events/:id', async (request, response) => {
+    const ending = request.query.ending === 'ROLLBACK' ? 'ROLLBACK' : 'COMMIT';
+    await events.add(request.params.id, `${request.get('x-user')}`, ending);
     response.json(null);
   });
   app.put('/orders/:id', async ({ params: { id } }, response) => {

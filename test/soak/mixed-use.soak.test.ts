@@ -1,6 +1,6 @@
 /**
  * Three replicas on `runService` serve ten requests a second, while two of them are replaced in turn.
- * They use read leases and stream jobs' output. The first one stays, because slow growth shows only there. Run it for an hour before a release.
+ * They use read leases, streamed output, tenants, batches and an outbox. The first one stays, because slow growth shows only there. Run it for an hour before a release.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -88,7 +88,7 @@ class Deployment {
 
   async start(): Promise<Replica> {
     const name = `replica${this.all.length + 1}`;
-    const args = [join(this.#folder, name), join(this.#folder, 'bucket')];
+    const args = [name, 'bucket', 'app.db'].map((file) => join(this.#folder, file));
     const program = new Program(name, script, args, 'listening on ');
     const replica = { program, url: '', peakMib: 0 };
     this.all.push(replica);
@@ -132,6 +132,7 @@ class Deployment {
 class Ledger {
   readonly payments: string[] = [];
   readonly orders: string[] = [];
+  readonly events: string[] = [];
   readonly failures: string[] = [];
   /** Those without a request in flight. */
   readonly users: User[] = Array.from({ length: userCount }, (_, at) => ({
@@ -158,6 +159,13 @@ class Ledger {
       } else if (number % 10 === 2) {
         await call(replica, 'PUT', `/orders/order${number}`, user);
         this.orders.push(`order${number}`);
+      } else if (number % 10 === 3) {
+        // Several at once, so that they queue in the user's group and behind the tenant's rate.
+        for (const id of [`event${number}a`, `event${number}b`]) {
+          await call(replica, 'PUT', `/events/${id}`, user);
+          this.events.push(id);
+        }
+        await call(replica, 'PUT', `/events/event${number}c?ending=ROLLBACK`, user);
       } else if (number % 50 === 7) {
         const words = Array.from({ length: 100 }, (_, at) => `${number}.${at}`).join();
         await call(replica, 'PUT', `/answers/answer${number}?words=${words}`, user);
@@ -183,11 +191,16 @@ class Ledger {
 
   async audit(replica: Replica): Promise<void> {
     const books = () => call(replica, 'GET', '/books');
-    const { payments, count, finished, reminded } = await books();
+    const { payments, count, finished, reminded, committed, delivered } = await books();
     const missing = (ids: string[], found: Set<string>) => ids.filter((id) => !found.has(id));
     expect(missing(this.payments, new Set(payments))).toEqual([]);
     expect(count, 'each payment was applied once').toBe(payments.length);
     expect(missing([...payments, ...this.orders], new Set(finished))).toEqual([]);
+    expect(this.events.length).toBeGreaterThan(0);
+    expect(missing(this.events, new Set(committed))).toEqual([]);
+    expect(delivered, "each user's events, in order").toEqual(committed);
+    const counted = committed.map((id: string) => `counted-${id}`);
+    expect(missing(counted, new Set(finished))).toEqual([]);
     const buyers = this.users.filter(({ cart }) => cart > 0).map(({ name }) => name);
     expect(missing(buyers, new Set(reminded))).toEqual([]);
     expect(finished.some((id: string) => id.startsWith('reminded-'))).toBe(true);
