@@ -21,6 +21,20 @@ const quickDescriptors = {
 };
 
 /**
+ * A bundler plugin that drops the Prometheus client's exports that the CLI does not use. They load zlib and
+ * OpenTelemetry at startup, and Rolldown cannot tell that they are unused.
+ */
+const metricClassesOnly = {
+  name: 'metric-classes-only',
+  /** @param {string} code @param {string} id */
+  transform(code, id) {
+    if (!/@prometheus-io[\\/]client[\\/]index\.js$/.test(id)) return null;
+    const unused = /^exports\.(?:Pushgateway|Summary|collectDefaultMetrics|\w+Registry) = .*$/gm;
+    return { code: code.replace(unused, ''), map: null };
+  },
+};
+
+/**
  * A bundler plugin that patches how Rolldown lists a module's exports. Its `for…in` loop throws if
  * the application has added properties to `Object.prototype`.
  */
@@ -62,7 +76,7 @@ export async function bundleProgram(root, program, into) {
     platform: 'node',
     resolve: { alias: { quorate: join(root, 'dist', 'src', 'index.js') } },
     external: leftOut,
-    plugins: [quickDescriptors, ownExports],
+    plugins: [quickDescriptors, ownExports, metricClassesOnly],
   });
   // Chunk names depend on their content, so the last build may have left other files.
   rmSync(into, { recursive: true, force: true });
