@@ -142,7 +142,7 @@ test('a thrown object is shown by its fields, without nested ones', async () => 
   const { queue, page } = await open();
   void queue.work(() => Promise.reject({ status: 429, headers: { cookie: 'secret' } }));
   await queue.result(await queue.push(0, { attempts: 1 })).catch(() => {});
-  expect((await page('failed')).items[0]!.error).toBe('{ status: 429, headers: … }');
+  expect((await page('failed')).items[0]!.error).toBe('{ status: 429, headers: ... }');
 });
 
 test('the search of schedules ignores case and outer spaces, on every page', async () => {

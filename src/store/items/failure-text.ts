@@ -34,7 +34,7 @@ function describeThrown(thrown: unknown): ReturnType<typeof describeError> {
   if (names.length === 0) return described;
   const fields = names.slice(0, linesMax).map((name) => {
     const value = fieldOf(thrown, name);
-    return `${name}: ${Object(value) === value ? '…' : describeError(value).error}`;
+    return `${name}: ${Object(value) === value ? '...' : describeError(value).error}`;
   });
   return { ...described, error: clipText(`{ ${fields.join(', ')} }`, lineLengthMax) };
 }
