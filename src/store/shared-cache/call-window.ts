@@ -11,7 +11,7 @@ import { callBytes } from '../runtime/pending-bytes.ts';
 import { perStore } from '../runtime/per-store.ts';
 
 /** A call counts once for each of its keys and tags. The last one may exceed the limit. */
-const inFlightMax = 256;
+const inFlightMax = 500;
 /** A window takes at most about one part in this many of `pendingBytesMax`. */
 const allowanceParts = 16;
 /** A caller's timeout ends only its wait, so a delete still applies in its place after an outage. */
@@ -59,8 +59,10 @@ export class CallWindow {
         this.#free -= size;
         this.executor.send(rule, args, noTimeout, blobs, {
           resolve: (reply) => {
-            if (size < largeReplyMin) resolve(this.#ended(size, reply));
-            else this.#inOwnTurn(() => resolve(this.#ended(size, reply)));
+            // The next calls leave at once, so that they share a round trip.
+            this.#ended(size, reply);
+            if (size < largeReplyMin) resolve(reply);
+            else this.#inOwnTurn(() => resolve(reply));
           },
           reject: (error) => reject(this.#ended(size, error)),
         });
