@@ -1,45 +1,18 @@
 /** The guarantees of `quorate/next`, on Next's own caches and a store in memory. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { idOf, slotOf } from '../../src/adapters/next/revalidation.ts';
 import { QuorateError } from '../../src/base/errors.ts';
 import { revisionsPerRestore } from '../../src/member/backup/restore-bumps.ts';
 import { rangeRequest } from '../../src/mvcc/make-request.ts';
 import { keyBytes } from '../../src/store/backends/key-layout.ts';
-import type { Store } from '../../src/store.ts';
-import { failing, forever, losingReply, numbers, override, rig } from '../store/support/rig.ts';
+import { failing, forever, losingReply, numbers, override } from '../store/support/rig.ts';
 import { modes } from '../store/support/virtual-cluster.ts';
-import { NewProject, runMsMax } from './new-project.ts';
-import { installedNext } from './next-app.ts';
-import {
-  holdWatches,
-  kinds,
-  nextReplica,
-  nowMs,
-  type ReplicaOptions,
-  requestOn,
-  tagInSlotOf,
-} from './next-rig.ts';
+import { replicas } from './next-replicas.ts';
+import { holdWatches, kinds, nowMs, requestOn, tagInSlotOf } from './next-rig.ts';
 
-const scratch = new NewProject();
-const folders = { project: '', scratch: scratch.folder };
 const max = { expire: 365 * 86_400 };
-beforeAll(() => {
-  folders.project = installedNext(scratch);
-}, runMsMax);
-afterAll(() => scratch.remove());
-
-/** Injected faults affect only `a`. */
-function replicas(options: ReplicaOptions = {}, mode: (typeof modes)[number] = 'native') {
-  const base = rig(mode);
-  const on = (store: Store, own: ReplicaOptions = {}) => {
-    onTestFinished(() => base.cluster.crash(store));
-    return nextReplica(folders, base.cluster, store, own);
-  };
-  const [a, b] = [on(base.store, options), on(base.other)];
-  return { ...base, a, b, added: (own?: ReplicaOptions) => on(base.cluster.open(), own) };
-}
 
 describe.each(kinds)('a %s', (kind) => {
   test.each(modes)('expires on every replica, by its tag or path only (%s)', async (mode) => {
