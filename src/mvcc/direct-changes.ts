@@ -19,9 +19,11 @@ export function writeChanges(parts: ModelParts, changes: readonly DirectChange[]
     if (has(change, 'entry')) writer.removeFound(change, true);
     else if (change.value !== undefined)
       writer.put(change.key, change.value, change.lease, change.createRevision);
-    else
+    else {
+      const isBulk = change.rangeEnd.length > 0;
       for (const found of liveEntries(parts, change.key, change.rangeEnd))
-        writer.removeFound(found);
+        writer.removeFound(found, isBulk);
+    }
   }
   parts.counts.recountDeferred();
   writer.finish();
