@@ -339,9 +339,16 @@ export const schedules = suite({
     ],
     'Store.outbox, Outbox.row + wake + stop': [
       async (q) => {
-        const outbox = q.store.outbox('main', { read: () => [], remove: nothing });
+        const relaying = Promise.withResolvers<void>();
+        const read = () => {
+          relaying.resolve();
+          return [];
+        };
+        const outbox = q.store.outbox(fresh(), { read, remove: nothing });
         await outbox.row(q.store.queue('due'), value);
         outbox.wake();
+        // An earlier stop would leave its election to the background, and the cost to the next row.
+        await relaying.promise;
         await outbox.stop();
       },
     ],
