@@ -17,6 +17,7 @@ const { values } = parseArgs({
 });
 const count = Number(values.count);
 const concurrency = 100;
+const ratioMax = 1.3;
 const limits = { rateLimit: { points: 10, perMs: 1_000 }, concurrency: 5, sizeMax: 10_000 };
 
 async function withStore<Result>(use: (store: Store) => Promise<Result>): Promise<Result> {
@@ -103,4 +104,11 @@ const figures = {
   besideP99Ms: await p99Ms(count),
 };
 if (values.json) console.log(JSON.stringify(figures));
-else console.table(figures);
+else {
+  console.table(figures);
+  const ratio = figures.tenantCpuUs / figures.groupCpuUs;
+  console.log(
+    `A tenant costs ${ratio.toFixed(2)} times a group. The target is at most ${ratioMax}.`,
+  );
+  if (ratio > ratioMax) process.exitCode = 1;
+}
