@@ -19,8 +19,8 @@ export const itemsMax = 200;
 export const rowsMax = 50;
 /** The interval between the reloads of a page. */
 export const updateEveryMs = 1_000;
-/** The content type of the page's calls. Other releases reject it, before they could misread a call. */
-export const callType = 'application/vnd.quorate.console-2+json';
+/** The content type of the page's calls. Each release has its own, and rejects the others before it could misread a call. */
+export const callType = 'application/vnd.quorate.console-3+json';
 export const wrongCallType = 'the content type must be application/json';
 /** Not `authorization`, which a proxy or the application may need for its own login. */
 export const sessionHeader = 'x-quorate-session';

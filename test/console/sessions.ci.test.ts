@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { callType, wrongCallType } from '../../src/console/protocol.ts';
 import { consoleSessionMs } from '../../src/kv/console-sessions.ts';
 import { NodeBcrypt } from '../../src/platform/crypto/node-bcrypt.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
@@ -38,6 +39,10 @@ test('a session is no API token, and its logout ends it alone, on every member',
       body: JSON.stringify(body),
       headers: { authorization },
     });
+  // The previous release would ignore the fields that it does not know, such as a tenant.
+  const fromPage = { method: 'POST', body: '{}', headers: { 'content-type': callType } };
+  const refusal = await fetch(`${cluster.urls[2]}/ui/api/session`, fromPage);
+  expect(await refusal.text()).toContain(wrongCallType);
   await ask(0, 'add-user', root);
   await ask(0, 'grant-role', { name: 'root', role: 'root' });
   await ask(0, 'enable-access');
