@@ -107,6 +107,7 @@ const behaviours = {
     'caught-steps',
     'deterministic-globals',
     'ended-backoffs',
+    'inspected-keys',
     'marked-journals',
     'packed-jobs',
     'tenants',

@@ -100,7 +100,8 @@ export class ClientConsole extends ConsoleServer {
   }
 }
 
-function keysOf({ client }: Core): DataContext['kv'] {
+function keysOf(core: Core): DataContext['kv'] {
+  const { client } = core;
   return {
     range: (request) => client.range(request),
     // Not retried: after a lost response, a repeated edit would conflict with itself.
@@ -109,6 +110,6 @@ function keysOf({ client }: Core): DataContext['kv'] {
         signal: client.closed,
         timeoutMs: client.timeoutMs,
       }),
-    keyHistory: (request) => historyOf((each) => client.range(each), request),
+    keyHistory: (request) => historyOf(core, request),
   };
 }

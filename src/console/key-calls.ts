@@ -1,5 +1,6 @@
 /** Console calls that browse keys, read their history and edit them with conflict detection. */
 import { QuorateError } from '../base/errors.ts';
+import { latin1 } from '../base/latin1.ts';
 import {
   compareOf,
   deleteRequest,
@@ -7,11 +8,12 @@ import {
   rangeRequest,
   txnRequest,
 } from '../mvcc/make-request.ts';
-import type { KeyValue, PutRequest, TxnOperation } from '../mvcc/request.ts';
+import type { KeyValue, TxnOperation } from '../mvcc/request.ts';
+import { write } from '../primitives/keys.ts';
 import type { DataCalls, DataContext } from './call.ts';
 import type { Fields } from './fields.ts';
 import { treeLevel } from './key-tree.ts';
-import { stateAt } from './past-values.ts';
+import { inspect, stateAt } from './past-values.ts';
 import { type EditResult, type KeyState, shownBytesMax } from './protocol.ts';
 
 /** The page size of a key's history, and how much of each value it has. */
@@ -54,10 +56,7 @@ export const keyCalls: DataCalls = {
 
   put: {
     needs: 'write',
-    run(fields, context) {
-      const request = putRequest(fields.bytes('key'), fields.bytes('value'));
-      return edit(fields, context, putWithLease(fields, request));
-    },
+    run: (fields, context) => put(fields, context, fields.bytes('value')),
   },
 
   /** Restores a key's value from an earlier revision, without sending it through the browser. */
@@ -70,7 +69,7 @@ export const keyCalls: DataCalls = {
       if (found === undefined) {
         throw new QuorateError('key-not-found', `the key did not exist at revision ${revision}`);
       }
-      return edit(fields, context, putWithLease(fields, putRequest(key, found.value)));
+      return put(fields, context, found.value);
     },
   },
 
@@ -83,10 +82,26 @@ export const keyCalls: DataCalls = {
 const stateIn = ({ kv, options }: DataContext, key: Uint8Array, revision: number) =>
   stateAt((request) => kv.range(request, options), key, revision);
 
-/** An existing key keeps its lease; a new key may be attached to one. */
-function putWithLease(fields: Fields, request: PutRequest): PutRequest {
-  if (fields.integer('modRevision') > 0) return { ...request, ignoreLease: true };
-  return fields.has('lease') ? { ...request, lease: fields.id('lease') } : request;
+/** An existing key keeps its lease or its time to live. A new key may be attached to a lease. */
+async function put(fields: Fields, context: DataContext, value: Uint8Array): Promise<unknown> {
+  const request = putRequest(fields.bytes('key'), value);
+  const revision = fields.integer('modRevision');
+  if (revision === 0)
+    return edit(fields, context, {
+      ...request,
+      ...(fields.has('lease') && { lease: fields.id('lease') }),
+    });
+  // etcd's put knows only leases, and would make a key with a time to live permanent.
+  const result = await context.withCore(async (core): Promise<EditResult | undefined> => {
+    const known = await inspect(core, request.key);
+    if (known?.endsMs === undefined) return undefined;
+    const [key, ttlMs] = [latin1(request.key), Math.max(1, Math.ceil(known.endsMs - known.nowMs))];
+    const args = { changes: { puts: [key], ttlMs }, unchanged: [{ key, revision }] };
+    const reply = await core.executor.run(write, args, {}, [value]);
+    // After a conflict, the edit below fails too, and reads the other value.
+    return reply.value ? { done: true, revision: reply.revision } : undefined;
+  });
+  return result ?? edit(fields, context, { ...request, ignoreLease: true });
 }
 
 /** Applies a change only if the key is still at `modRevision`; 0 means that it must not exist. */

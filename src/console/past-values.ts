@@ -1,12 +1,22 @@
 /**
- * Finds a key's earlier states with plain reads. The store keeps the value that a key had at the last
- * compaction, but no longer under its own revision. A client is told neither that revision nor the one
- * of a deletion, so both are found by bisection.
+ * Finds a key's earlier states with plain reads, which a connected store has too. Say that a key was put at
+ * revision 10 and deleted at 40, and that the store was compacted at 25:
+ *
+ * | A read at | Finds |
+ * |---|---|
+ * | up to 24 | `compacted`, also at the value's own revision |
+ * | 25 to 39 | the value of revision 10 |
+ * | from 40 | nothing |
+ *
+ * No read names 25 or 40, so they are found by bisection. Only {@link inspect} can ask for 40.
  */
 import { hasCode } from '../base/has-code.ts';
+import { latin1 } from '../base/latin1.ts';
 import type { KeyHistoryPart, KeyHistoryRequest, PastChange } from '../mvcc/key-history.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue, RangeRequest, RangeResponse } from '../mvcc/request.ts';
+import { inspectKey } from '../primitives/keys.ts';
+import type { Core } from '../store/runtime/core.ts';
 
 type Read = (request: RangeRequest) => Promise<Pick<RangeResponse, 'kvs' | 'revision'>>;
 
@@ -28,16 +38,32 @@ export async function stateAt(
   }
 }
 
+/** Undefined on plain etcd, and below the release level 0.10. */
+export async function inspect({ executor }: Core, key: Uint8Array, before = 0) {
+  try {
+    const { value, nowMs } = await executor.run(inspectKey, { key: latin1(key), before });
+    return value === null ? undefined : { ...value, nowMs };
+  } catch (error) {
+    if (hasCode(error, 'native-store-required')) return undefined;
+    throw error;
+  }
+}
+
 /** What a member reads from its records, one version at a time. */
 export async function historyOf(
-  read: Read,
+  core: Core,
   { key, before, changesMax }: KeyHistoryRequest,
 ): Promise<KeyHistoryPart> {
+  const read: Read = (request) => core.client.range(request);
+  const deletionOf = async (absent: number): Promise<number | undefined> => {
+    const known = await inspect(core, key, absent + 1);
+    return known ? known.changedAt : searchDeletion(read, key, absent);
+  };
   const changes: PastChange[] = [];
   try {
     for (let revision = Math.max(0, before - 1); changes.length < changesMax;) {
       const { kvs, revision: latest } = await read(rangeRequest(key, { revision }));
-      const modRevision = kvs[0]?.modRevision ?? (await deletionOf(read, key, revision || latest));
+      const modRevision = kvs[0]?.modRevision ?? (await deletionOf(revision || latest));
       if (modRevision === undefined) return { changes, more: false, compacted: false };
       const gone = {
         key,
@@ -58,7 +84,7 @@ export async function historyOf(
 }
 
 /** Looks back in doubling steps, so it can miss a key that existed only briefly. */
-async function deletionOf(
+async function searchDeletion(
   read: Read,
   key: Uint8Array,
   absent: number,

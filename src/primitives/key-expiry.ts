@@ -89,12 +89,16 @@ export function firstEndMs(view: NativeView): number | undefined {
   return Math.min(otherMs, ownMs ?? otherMs);
 }
 
+/** When the key expires. Undefined if it never does, or not by `untilMs`. */
+export function endMsOf(view: NativeView, key: ByteString, untilMs = Infinity): number | undefined {
+  const expiry = view.records.get<Expiry>(`#ttl/${key}`);
+  if (expiry === undefined || expiry.endsMs > untilMs) return undefined;
+  return view.matches(key, 'mod', expiry.revision) ? expiry.endsMs : undefined;
+}
+
 /** Whether the key is still stored, although its time is up. */
 export function isExpired(view: NativeView, key: ByteString, nowMs: number): boolean {
-  const expiry = view.records.get<Expiry>(`#ttl/${key}`);
-  return (
-    expiry !== undefined && expiry.endsMs <= nowMs && view.matches(key, 'mod', expiry.revision)
-  );
+  return endMsOf(view, key, nowMs) !== undefined;
 }
 
 /** Call it before a command checks or writes these keys, and before it has buffered any change. */

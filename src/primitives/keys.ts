@@ -3,7 +3,7 @@ import type { ByteString } from './byte-string.ts';
 import { applyChanges, changesShape, featureOfChanges } from './changes.ts';
 import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';
-import { removeExpired } from './key-expiry.ts';
+import { endMsOf, removeExpired } from './key-expiry.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
 
@@ -19,6 +19,19 @@ export const getKey = rule({
     if (found === undefined) return null;
     view.attach(found.value);
     return [found.modRevision, found.createRevision];
+  },
+});
+
+/** What etcd's API does not tell the console: when a key expires, and when it last changed before a revision. */
+export const inspectKey = rule({
+  name: 'key-inspect',
+  since: 'inspected-keys',
+  query: true,
+  args: is.object({ key: is.key, before: is.count }),
+  run(view, { key, before }): { endsMs: number | undefined; changedAt: number | undefined } | null {
+    view.authorize('read', key);
+    if (!view.native) return null;
+    return { endsMs: endMsOf(view, key), changedAt: view.lastChange(key, before) };
   },
 });
 

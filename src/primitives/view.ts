@@ -97,6 +97,8 @@ export interface NativeView extends CommonView {
   charge(bytes: number): void;
   /** Up to `limit` keys from the start of a range. */
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
+  /** Only for queries: the revision of a key's latest put or deletion before `before`. 0 means any. */
+  lastChange(key: ByteString, before: number): number | undefined;
   /** Only for `respond`: whether a lock is known to have one key, or at most `permits` of which none states another number. */
   admitsAll(prefix: ByteString, permits: number): boolean;
   /** Whether a further contender with these `permits` would hold the lock at once. */

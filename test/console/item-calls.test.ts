@@ -11,6 +11,8 @@ import { until } from '../processes/waiting.ts';
 import { rig } from '../store/support/rig.ts';
 import { call, failedQueue, mount } from './queue-fixtures.ts';
 
+const earlierFeatures = new Set([...allFeatures].filter((name) => name !== 'release-0.10'));
+
 async function open() {
   const store = memoryStore();
   onTestFinished(() => store.close());
@@ -125,7 +127,7 @@ test('a search finds part of an id, name, payload or error, within a time, and c
 
 test("Run now says why it cannot end a step's backoff before the release level", async () => {
   const { store, cluster, pass } = rig();
-  cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.10'));
+  cluster.memory.features = earlierFeatures;
   const url = await mount(store);
   const flow = store.workflow('q');
   const failing = () => Promise.reject(new Error('bad'));
@@ -160,6 +162,43 @@ test('the search of schedules ignores case and outer spaces, on every page', asy
     cursor = next;
   } while (cursor !== undefined);
   expect(found).toEqual(ids);
+});
+
+test('an edited or restored key expires when it would have', async () => {
+  const { store, ask } = await open();
+  const key = btoa('k');
+  const first = await store.put('k', 'one', { ttlMs: 10_000 });
+  await store.advance(4_000);
+  const { revision } = await ask('put', { key, value: btoa('two'), modRevision: first });
+  expect(await ask('put', { key, value: '', modRevision: first })).toMatchObject({
+    now: { value: btoa('two'), modRevision: revision },
+  });
+  await ask('restore', { key, revision: first, modRevision: revision });
+  await store.advance(5_900);
+  expect(await store.get('k')).toBe('one');
+  await store.advance(200);
+  expect(await store.get('k')).toBeUndefined();
+});
+
+test.each([
+  ['after', 0],
+  ['during', 40],
+])('a key is edited, and its deletion is found, %s the rollback window', async (when, lifetime) => {
+  const { store, cluster } = rig();
+  if (when === 'during') cluster.memory.features = earlierFeatures;
+  const [url, key] = [await mount(store), btoa('k')];
+  const writeOthers = (length: number) =>
+    Promise.all(Array.from({ length }, (_, at) => store.put(`other/${at}`, '')));
+  const first = await store.put('k', 'v', { ttlMs: 60_000 });
+  await call(url, 'put', { key, value: '', modRevision: first });
+  await writeOthers(lifetime);
+  await store.delete('k');
+  await writeOthers(20);
+  expect((await call(url, 'history', { key })).changes).toMatchObject([
+    { deleted: true, modRevision: first + lifetime + 2 },
+    { deleted: false, modRevision: first + 1 },
+    { deleted: false, modRevision: first },
+  ]);
 });
 
 test('jobs and machines have pages', async () => {

@@ -171,6 +171,11 @@ export class MachineView implements NativeView {
     return this.#state.model.keys(toBytes(from), toBytes(to), limit).map((key) => latin1(key));
   }
 
+  lastChange(key: ByteString, before: number): number | undefined {
+    const request = { key: toBytes(key), before, changesMax: 1 };
+    return this.#state.model.keyHistory(request).changes[0]?.kv.modRevision;
+  }
+
   admitsAll(prefix: ByteString, permits: number): boolean {
     const { index } = this.locks;
     const count = index.keyCount(prefix);

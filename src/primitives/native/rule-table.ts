@@ -12,7 +12,7 @@ import { readCache, writeCache } from '../cache-rules.ts';
 import { addToCounter, freeCounters, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
 import { onKeyRevisionTimer, onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
-import { deleteRange, getKey, putKey, write } from '../keys.ts';
+import { deleteRange, getKey, inspectKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock, tryLocks } from '../lock.ts';
 import { appendOutput, openOutput, readOutput } from '../output/rules.ts';
@@ -93,7 +93,7 @@ import {
 import type { WireCall } from './protocol.ts';
 
 const rules: readonly (readonly AnyRule[])[] = [
-  [getKey, putKey, pushItem, write, deleteRange],
+  [getKey, inspectKey, putKey, pushItem, write, deleteRange],
   [getCounter, addToCounter, setCounter, takeLimit, takeQuota, resetLimit, countHits],
   [freeCounters, getCacheKey, setCacheKey, dropCacheKeys, readCache, writeCache],
   [acquireLock, tryLocks, releaseLock, openSession],

@@ -93,12 +93,12 @@ export class EntryGenerator {
 
   /** Queries about the same queues, topics and keys. */
   queries(): Call[] {
-    const [queue, id, held] = [this.#queue(), this.#id(), this.#held()];
+    const [queue, id, held, reverse] = [this.#queue(), this.#id(), this.#held(), this.#chance(0.5)];
     const state = this.#pick(['waiting', 'delayed', 'running', 'sleeping', 'completed', 'failed']);
-    const [cursor, reverse] = [this.#maybe(this.#text), this.#chance(0.5)];
-    const page = { queue, state, limit: 5, cursor, reverse };
+    const page = { queue, state, limit: 5, cursor: this.#maybe(this.#text), reverse };
     const calls: [string, unknown][] = [
       ['get', this.#key()],
+      ['key-inspect', { key: this.#key(), before: this.below(20) }],
       ['counter-get', 'quorate/counter/a'],
       ...cacheQueries((values) => this.#pick(values)),
       ['topic-read', { topic: this.#queue(), after: this.below(20) }],
