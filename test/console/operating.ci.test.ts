@@ -150,6 +150,45 @@ describe('a pending action is visible, and loses nothing', () => {
     expect(await store.get('slow 2')).toBe('');
   });
 
+  test('an action that ends after the operator has moved on reports a failure, and disturbs nothing', async () => {
+    await store.put('left', 'one');
+    const page = await pages.open(`${url}#/keys?key=left`);
+    const dialog = page.getByRole('dialog');
+    await button(page, 'Edit').click();
+    let release = await hold(page, 'put');
+    await button(page, 'Save').click();
+    await button(page, 'History').click();
+    await store.put('left', 'theirs');
+    release();
+    await page.getByText('left: This key was modified').waitFor();
+
+    page.on('dialog', (question) => void question.accept());
+    const name = dialog.getByLabel('Key', { exact: true });
+    await button(page, 'New key').click();
+    await name.fill('earlier');
+    release = await hold(page, 'put');
+    await submit(page);
+    await button(page, 'Close').click();
+    await button(page, 'New key').click();
+    await name.fill('later');
+    release();
+    await page.getByRole('treeitem', { name: 'earlier' }).waitFor();
+    expect(page.url()).toMatch(/key=left$/);
+    await confirm(page, 'Create');
+
+    await failedQueue(store, 'moved', 2);
+    await page.goto(`${url}#/queues?queue=moved`);
+    await page.getByLabel('Select id/0').check();
+    await button(page, 'Discard selected').click();
+    release = await hold(page, 'change-items');
+    await submit(page);
+    await button(page, 'Close').click();
+    await page.getByLabel('Select id/1').check();
+    release();
+    await page.getByText('1 item changed').waitFor();
+    await page.getByLabel('1 selected').waitFor();
+  });
+
   test('a selection outlasts newer items, and the last page of a search stays', async () => {
     const queue = await failedQueue(store, 'selected', 20);
     const page = await pages.open(`${url}#/queues?queue=selected&search=stock`);

@@ -20,8 +20,11 @@ export interface DialogProps {
   /** Replaces "Cancel" where that could be mistaken for the action. */
   readonly dismiss?: string | undefined;
   readonly isDangerous?: boolean;
-  /** Performs the action. The dialog stays open if it throws, or returns `'stay'`. */
-  readonly run: () => Promise<unknown>;
+  /**
+   * Performs the action. The dialog stays open if it throws, or returns `'stay'`.
+   * @param isOpen false once the operator has closed it, and may be busy with something else
+   */
+  readonly run: (isOpen: () => boolean) => Promise<unknown>;
   readonly children: ComponentChildren;
   /** Replaces the form once the action is done. */
   readonly done?: ComponentChildren;
@@ -82,8 +85,9 @@ export function Dialog(props: DialogProps) {
   useLayoutEffect(() => {
     if (!isBusy) focused.current?.focus();
   }, [isBusy]);
+  const isOpen = (): boolean => current.value === own;
   const onEscape = (): void => {
-    if (current.value === own && hasAccess && !closeUnlessTyped()) dialog.current!.showModal();
+    if (isOpen() && hasAccess && !closeUnlessTyped()) dialog.current!.showModal();
   };
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
@@ -92,9 +96,9 @@ export function Dialog(props: DialogProps) {
     setBusy(true);
     setProblem('');
     try {
-      if ((await run()) !== 'stay' && current.value === own) close();
+      if ((await run(isOpen)) !== 'stay' && isOpen()) close();
     } catch (error) {
-      if (current.value === own) setProblem(actionProblemText(error));
+      if (isOpen()) setProblem(actionProblemText(error));
       else showToast(`${title} ${actionProblemText(error)}`);
     }
     setBusy(false);

@@ -36,9 +36,9 @@ export function JobsTable({ jobs }: { readonly jobs: readonly ScheduledJob[] }) 
 
 function JobActions({ name }: { readonly name: string }) {
   const text = words.value;
-  const runNow = async (): Promise<void> => {
+  const runNow = async (isOpen: () => boolean): Promise<void> => {
     await call('run-job', { name });
-    goTo('locks', { job: name });
+    if (isOpen()) goTo('locks', { job: name });
   };
   return (
     <>

@@ -4,7 +4,7 @@ import type { EditResult, KeyState } from '../../src/console/protocol.ts';
 import { Notice } from '../parts/basics.tsx';
 import { Difference } from '../parts/difference.tsx';
 import { showToast } from '../parts/toast.tsx';
-import { bytesOf } from '../state/bytes.ts';
+import { bytesOf, lineOf } from '../state/bytes.ts';
 import { type KeyDraft, keyDrafts, setKeyDraft } from '../state/drafts.ts';
 import { refresh } from '../state/live.ts';
 import { call } from '../state/server.ts';
@@ -27,6 +27,9 @@ export function KeyEditor({ draft }: { readonly draft: KeyDraft }) {
     const latest = keyDrafts.value.get(key);
     if (latest !== undefined) setKeyDraft(key, { ...latest, ...change });
   };
+  const reportIfLeft = (message: string): void => {
+    if (area.current === null) showToast(`${lineOf(bytesOf(key))}: ${message}`);
+  };
   const save = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isSaving) return;
@@ -37,14 +40,17 @@ export function KeyEditor({ draft }: { readonly draft: KeyDraft }) {
       const mine = typedValue(typed, form, bytesOf(base.value));
       const value = mine.toBase64();
       const result = await call<EditResult>('put', { key, value, modRevision });
-      if (!result.done) setConflict({ theirs: result.now, mine });
-      else if ((keyDrafts.value.get(key)?.typed ?? typed) === typed) close();
+      if (!result.done) {
+        setConflict({ theirs: result.now, mine });
+        reportIfLeft(result.now ? text.changedMeanwhile : text.deletedMeanwhile);
+      } else if ((keyDrafts.value.get(key)?.typed ?? typed) === typed) close();
       else {
         amend({ base: { ...base, value, valueBytes: mine.length, modRevision: result.revision } });
         showToast(text.savedEarlier);
       }
     } catch (error) {
       setProblem(actionProblemText(error));
+      reportIfLeft(actionProblemText(error));
     }
     amend({ isSaving: false });
     refresh();

@@ -14,11 +14,11 @@ export function NewKey() {
   const initial = selectedKey.slice(0, selectedKey.lastIndexOf('/') + 1);
   const [key, keyField] = useKeyField(text.key, { initial });
   const [value, setValue] = useState('');
-  const run = async (): Promise<void> => {
+  const run = async (isOpen: () => boolean): Promise<void> => {
     const fields = { key: key.toBase64(), value: base64OfText(value), modRevision: 0 };
     const result = await call<EditResult>('put', fields);
     if (!result.done) throw new Error(text.keyExists);
-    goTo('keys', { key: lineOf(key) });
+    if (isOpen()) goTo('keys', { key: lineOf(key) });
   };
   return (
     <Dialog title={text.newKey} action={text.create} run={run}>

@@ -29,14 +29,13 @@ export function Timeline() {
 
 /** A filter that drops duplicates: every member reports each leader or membership change. */
 function isFirstReport(): (entry: { readonly event: TimelineEvent }) => boolean {
-  const known = new Set<string>();
+  const latest = new Map<string, string>();
   return ({ event: { kind, text, facts } }) => {
     if (kind !== 'leader' && kind !== 'members') return true;
-    const what = `${text} ${facts.term ?? ''} ${facts.name ?? ''}`;
-    const isNew = !known.has(what);
-    // A member can join again after its removal.
-    if (kind === 'members') known.delete(`${text === 'joined' ? 'left' : 'joined'}  ${facts.name}`);
-    known.add(what);
+    // A member can join again after its removal, so only its latest event counts.
+    const subject = kind === 'members' ? `member ${facts.name}` : `${text} ${facts.term}`;
+    const isNew = latest.get(subject) !== text;
+    latest.set(subject, text);
     return isNew;
   };
 }

@@ -42,6 +42,9 @@ export function ItemRows({ queue, items: page, state }: ItemRowsProps) {
   const text = words.value;
   const { items, selected, select } = useSelection(queue, page);
   const maySelect = mayChangeQueue(queue);
+  // Others may be selected while the action is pending.
+  const deselect = (): void =>
+    select((latest) => latest.filter(({ id }) => !selected.some((each) => each.id === id)));
   return (
     <>
       {maySelect && (
@@ -52,7 +55,7 @@ export function ItemRows({ queue, items: page, state }: ItemRowsProps) {
             change={(isOn) => select(isOn ? items : [])}
           />
           {selected.length > 0 && (
-            <SelectionActions queue={queue} items={selected} onDone={() => select([])} />
+            <SelectionActions queue={queue} items={selected} onDone={deselect} />
           )}
         </div>
       )}
@@ -89,7 +92,7 @@ function Row({
   const text = words.value;
   const { id, name, awaitsCode, attempts, pushedMs, payload, error } = item;
   const notes = [
-    state === undefined && text.states[item.state],
+    item.state !== state && text.states[item.state],
     name,
     item.tenant,
     awaitsCode && text.awaitsCode,

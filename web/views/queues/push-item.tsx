@@ -49,7 +49,7 @@ export function PushItem({
   );
   const shownTenant = route.value.details.get('tenant') ?? '';
   const [tenant, setTenant] = useState(original?.tenant ?? shownTenant);
-  const run = async (): Promise<void> => {
+  const run = async (isOpen: () => boolean): Promise<void> => {
     const payload = typedValue(typed, form, before).toBase64();
     await call('push-item', {
       queue,
@@ -61,6 +61,7 @@ export function PushItem({
       version,
       priority: priority || undefined,
     });
+    if (!isOpen()) return;
     goTo('queues', {
       queue,
       id: id.trim(),

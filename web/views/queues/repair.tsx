@@ -46,7 +46,7 @@ function RetryFrom({ queue, item: { id, stamp: seen, steps, failedStep } }: Targ
     setQuestion(undefined);
     setKeys('');
   };
-  const run = async () => {
+  const run = async (isOpen: () => boolean) => {
     if (question !== undefined && keys === '') throw new Error(text.keysMissing);
     const fields = {
       queue,
@@ -58,6 +58,7 @@ function RetryFrom({ queue, item: { id, stamp: seen, steps, failedStep } }: Targ
       asksForKeys: true,
     };
     const reply = await call<{ question?: KeyQuestion }>('change-item', fields);
+    if (reply.question !== undefined && !isOpen()) throw new Error(text.keysMissing);
     setQuestion(reply.question);
     return reply.question === undefined ? showToast(text.itemsChanged(1)) : 'stay';
   };
