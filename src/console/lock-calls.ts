@@ -21,8 +21,8 @@ import { type Holder, type Lock, type Paged, rowsMax } from './protocol.ts';
 
 const ownPrefixes = ['quorate/lead/', 'quorate/lock/'] as const;
 const ownRange = { from: toBytes(ownPrefixes[0]), to: toBytes(endOf(ownPrefixes[1])) };
-/** The store's own elections. That of a job is shown with the job. */
-const internalName = /^quorate\/(schedule-lead|stored-schedule|outbox)\//;
+/** What the store and its adapters hold for themselves. The election of a job is shown with the job. */
+const internalName = /^quorate\/(schedule-lead|stored-schedule|outbox|socket\.io|turn)\//;
 const keysPerSlice = 500;
 /** Counting locks reads their keys. With more of them, the total is the number of keys, as a bound. */
 const countedKeysMax = 2_500;

@@ -164,6 +164,16 @@ test('the search of schedules ignores case and outer spaces, on every page', asy
   expect(found).toEqual(ids);
 });
 
+test('the search of tenants finds part of a name in any case, and offers an unused name last', async () => {
+  const { queue, ask } = await open();
+  for (const tenant of ['acme-eu', 'acme-eu', 'acme', 'globex']) await queue.push(0, { tenant });
+  const found = async (text: string) =>
+    ((await ask('queue-tenants', { text })).items as { name: string }[]).map(({ name }) => name);
+  expect(await found('ACME')).toEqual(['acme-eu', 'acme']);
+  expect(await found('acme')).toEqual(['acme', 'acme-eu']);
+  expect(await found('initech')).toEqual(['initech']);
+});
+
 test('an edited or restored key expires when it would have', async () => {
   const { store, ask } = await open();
   const key = btoa('k');

@@ -1,6 +1,8 @@
 /** An operator's tasks in a browser, on one store that is compacted and whose responses can be held back. */
 import type { Page } from 'playwright-core';
+import { Server } from 'socket.io';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { createAdapter } from '../../src/socket.io.ts';
 import { connectStore, type Store, text } from '../../src/store.ts';
 import { QuorateCluster } from '../etcd/quorate-process.ts';
 import { patienceMs, patientStore, until } from '../processes/waiting.ts';
@@ -97,6 +99,18 @@ describe('what the page shows can be used', () => {
     expect(await flow.result('a')).toBe(true);
     await page.getByRole('link', { name: /^Completed/ }).click();
     await expect.poll(() => box.inputValue(), patient).toBe('');
+  });
+
+  test('a search opens the item with that id, but a reload stays at the chosen one', async () => {
+    await store.queue('ids').pushMany(['1', '10'].map((id) => ({ id, value: 0 })));
+    const page = await pages.open(`${url}#/queues?queue=ids&id=10`);
+    await page.getByLabel('Search items').fill('1');
+    await page.keyboard.press('Enter');
+    await page.getByRole('region', { name: '1', exact: true }).waitFor();
+    await page.getByRole('link', { name: /^10/ }).click();
+    await page.reload();
+    await page.getByText('2 found').waitFor();
+    expect(page.url()).toContain('id=10');
   });
 
   test("a queue's first item can be pushed, and a copy of a JSON string must be JSON", async () => {
@@ -241,13 +255,21 @@ describe('live things move', () => {
       const keys = (items as { keys: { items: string[] } }[]).flatMap(({ keys }) => keys.items);
       return keys.some((key) => atob(key).includes('stored-schedule'));
     });
+    // The adapter holds a key only if its session would end as soon as its heartbeats.
+    const io = new Server({ adapter: createAdapter(store, { heartbeatTimeout: patienceMs }) });
+    onTestFinished(async () => io.of('/').adapter.close());
+    const adapters = { prefix: btoa('quorate/socket.io/'), separator: '' };
+    await until("the adapter's key", async () => (await call(url, 'tree', adapters)).keys === 1);
     const page = await pages.open(`${url}#/locks`);
     const pool = row(page, 'Pool/é semaphore, 3 permits');
     await pool.getByText(/≥ [1-9]/).waitFor();
-    expect(await row(page, 'stored-schedule').count()).toBe(0);
+    expect(await row(page, 'quorate/').count()).toBe(0);
     await page.getByLabel('Part of a name').fill('pool/É ');
     await row(page, 'other').waitFor({ state: 'detached' });
     expect(await pool.innerText()).toMatch(/≥ [1-9]/);
+    await page.reload();
+    await pool.waitFor();
+    expect(await row(page, 'other').count()).toBe(0);
   });
 
   test('an output shows tokens as text, and follows its end until the reader scrolls up', async () => {

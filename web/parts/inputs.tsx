@@ -1,6 +1,7 @@
 /** Labelled form fields. */
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { bytesOfLine } from '../state/bytes.ts';
+import { keepInUrl, route } from '../state/route.ts';
 import { words } from '../words/words.ts';
 
 interface FieldProps {
@@ -58,18 +59,22 @@ export function TextArea({ label, value, change, rows }: FieldProps & { readonly
   );
 }
 
-/** A field next to a heading that filters the list below it. */
-export function FilterField({ label, change }: Pick<FieldProps, 'label' | 'change'>) {
-  return (
+/** A field next to a heading that filters the list below it. @param name its parameter in the URL */
+export function useFilterField(label: string, name: string) {
+  const [typed, setTyped] = useState(route.value.details.get(name) ?? '');
+  useLayoutEffect(() => keepInUrl(name, typed), [typed, route.value]);
+  const field = (
     <input
       class="input"
       type="search"
       autocomplete="off"
       aria-label={label}
       placeholder={label}
-      onInput={(event) => change(event.currentTarget.value.trim())}
+      value={typed}
+      onInput={(event) => setTyped(event.currentTarget.value)}
     />
   );
+  return [typed.trim() || undefined, field] as const;
 }
 
 export function Check({

@@ -1,15 +1,16 @@
 /** A live listing with its total, and Previous and Next buttons. */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { Listed, Paged } from '../../src/console/protocol.ts';
 import { useQuery } from '../state/query.ts';
 import type { Fields } from '../state/server.ts';
 import { numberText, words } from '../words/words.ts';
 import { QueryProblem } from './query-problem.tsx';
 
-/** When `fields` change, change the component's `key` to return to the first page. */
+/** It returns to the first page when `fields` change. */
 export function usePages<Page extends Paged<unknown>>(call: string, fields: Fields = {}) {
   const [cursors, setCursors] = useState<readonly string[]>([]);
+  useLayoutEffect(() => setCursors([]), [JSON.stringify(fields)]);
   const query = useQuery<Page>(call, { ...fields, cursor: cursors.at(-1) });
   const isPastEnd = cursors.length > 0 && query.value?.items.length === 0;
   useEffect(() => {

@@ -1,5 +1,5 @@
 /** Drives the search of a queue, slice by slice and state by state, until a page of items is found. */
-import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import {
   type ItemSummary,
   pageItems,
@@ -13,7 +13,7 @@ import { call } from './server.ts';
 
 export interface Search {
   readonly filter: ItemFilter;
-  /** `paused` after a full page, Stop or a failure. */
+  /** `starting` opens the item whose id is the text. `paused` follows a full page, Stop or a failure. */
   readonly phase: 'starting' | 'running' | 'paused' | 'ended';
   /** The states that are left. The cursor is within the first. */
   readonly states: readonly ItemState[];
@@ -36,7 +36,8 @@ export function searchFieldsIn(
   return Object.fromEntries(entries.filter(([, value]) => value));
 }
 
-function newSearch({ counts }: QueueSummary, fields: SearchFields): Search | undefined {
+function newSearch({ counts }: QueueSummary, phase: Search['phase']): Search | undefined {
+  const fields = searchFieldsIn();
   if (Object.keys(fields).length === 0) return undefined;
   const timeOf = (typed = '') => Date.parse(typed) || undefined;
   const filter = {
@@ -55,14 +56,26 @@ function newSearch({ counts }: QueueSummary, fields: SearchFields): Search | und
     'cancelled',
     'completed',
   ] as const;
-  return { filter, phase: 'starting', states, scanned: 0, total, ids: [], earlier: 0 };
+  return { filter, phase, states, scanned: 0, total, ids: [], earlier: 0 };
 }
 
 /** Runs the search that the URL names. */
 export function useSearch(summary: QueueSummary) {
   const queue = summary.name;
   const [search, setSearch] = useState<Search>();
-  const restart = (): void => setSearch(newSearch(summary, searchFieldsIn()));
+  const isSubmitted = useRef(false);
+  const restart = (): void => {
+    // A link, a reload and Back stay at the item that the URL names.
+    const mayOpen = isSubmitted.current || !route.value.details.has('id');
+    isSubmitted.current = false;
+    setSearch(newSearch(summary, mayOpen ? 'starting' : 'running'));
+  };
+  /** @param place the other parameters of the URL */
+  const submit = (fields: SearchFields, place: Readonly<Record<string, string>>): void => {
+    isSubmitted.current = true;
+    if (JSON.stringify(fields) === JSON.stringify(searchFieldsIn())) restart();
+    else goTo('queues', { ...place, ...fields });
+  };
   useLayoutEffect(restart, [JSON.stringify(searchFieldsIn())]);
   useEffect(() => {
     if (search?.phase !== 'starting' && search?.phase !== 'running') return;
@@ -72,7 +85,7 @@ export function useSearch(summary: QueueSummary) {
       .then((next) => stop.signal.aborted || setSearch(next));
     return () => stop.abort();
   }, [search]);
-  return { search, setSearch, restart };
+  return { search, setSearch, submit };
 }
 
 /** An id needs no scan. */

@@ -31,3 +31,12 @@ export function linkTo(view: View, details: Readonly<Record<string, string>> = {
 export function goTo(view: View, details?: Readonly<Record<string, string>>): void {
   location.hash = linkTo(view, details);
 }
+
+/** Sets a parameter for a reload or a copied link. It is no navigation, and leaves `route` as it is. */
+export function keepInUrl(name: string, value: string): void {
+  const { view, details } = read();
+  if ((details.get(name) ?? '') === value) return;
+  if (value === '') details.delete(name);
+  else details.set(name, value);
+  history.replaceState(null, '', linkTo(view, Object.fromEntries(details)));
+}

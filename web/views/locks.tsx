@@ -1,8 +1,7 @@
 /** The view of locks, elections, scheduled jobs and leases. */
-import { useState } from 'preact/hooks';
 import type { LeaseState, Lock, Paged, ScheduledJob } from '../../src/console/protocol.ts';
 import { Section } from '../parts/basics.tsx';
-import { FilterField } from '../parts/inputs.tsx';
+import { useFilterField } from '../parts/inputs.tsx';
 import { Pages, usePages } from '../parts/pages.tsx';
 import { hasMember } from '../state/live.ts';
 import { route } from '../state/route.ts';
@@ -26,17 +25,10 @@ export function Locks() {
 
 function LockList() {
   const text = words.value;
-  const [wanted, setWanted] = useState('');
-  const locks = usePages<Paged<Lock>>('locks', { text: wanted || undefined });
-  const find = (typed: string): void => {
-    setWanted(typed);
-    locks.setCursors([]);
-  };
+  const [wanted, field] = useFilterField(text.findLock, 'locks');
+  const locks = usePages<Paged<Lock>>('locks', { text: wanted });
   return (
-    <Section
-      title={text.locksAndElections}
-      tools={<FilterField label={text.findLock} change={find} />}
-    >
+    <Section title={text.locksAndElections} tools={field}>
       <Pages pages={locks} empty={wanted ? text.noLockMatches : text.noLocks}>
         {(items) => <LocksTable locks={items} />}
       </Pages>

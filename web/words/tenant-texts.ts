@@ -2,7 +2,7 @@
 
 export const tenantsEn = {
   title: 'Tenants',
-  find: 'Exact tenant name',
+  find: 'Tenant name',
   all: 'All tenants',
   empty: 'No tenant has a backlog, a failed item, an override or a pause.',
   held: 'Held tenants',
@@ -24,7 +24,7 @@ export const tenantsEn = {
 
 export const tenantsZh: typeof tenantsEn = {
   title: '租户',
-  find: '完整的租户名称',
+  find: '租户名称',
   all: '所有租户',
   empty: '没有租户存在积压、失败的任务、单独的限制或暂停。',
   held: '受限的租户',

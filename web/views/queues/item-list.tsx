@@ -37,10 +37,7 @@ export function ItemList({
               ['newest', text.newestFirst],
             ]}
             chosen={order}
-            choose={(chosen) => {
-              setOrder(chosen);
-              pages.setCursors([]);
-            }}
+            choose={setOrder}
           />
         )}
         {/* They would change the other tenants' items too. */}

@@ -10,7 +10,7 @@ import { Properties } from '../../parts/properties.tsx';
 import { QueryProblem } from '../../parts/query-problem.tsx';
 import { type SearchFields, searchFieldsIn, useSearch } from '../../state/item-search.ts';
 import { useQuery } from '../../state/query.ts';
-import { goTo, linkTo, route } from '../../state/route.ts';
+import { linkTo, route } from '../../state/route.ts';
 import { useRates } from '../../state/throughput.ts';
 import { durationText, numberText, spanText, words } from '../../words/words.ts';
 import { mayChangeQueue, PauseButton } from './actions.tsx';
@@ -130,13 +130,11 @@ function Items({ queue, tenant }: { readonly queue: QueueSummary; readonly tenan
   );
   const state = itemStates.find((each) => each === details.get('state')) ?? initial;
   const id = details.get('id') || undefined;
-  const { search: ofQueue, setSearch, restart } = useSearch(queue);
+  const { search: ofQueue, setSearch, submit } = useSearch(queue);
   const search = tenant === undefined ? ofQueue : undefined;
   const place = { queue: name, ...(tenant && { tenant }) };
-  const searchFor = (fields: SearchFields): void => {
-    if (JSON.stringify(fields) === JSON.stringify(searchFieldsIn())) restart();
-    else goTo('queues', { ...place, state, ...(id && { id }), ...fields });
-  };
+  const searchFor = (fields: SearchFields) =>
+    submit(fields, { ...place, state, ...(id && { id }) });
   return (
     <>
       <nav class="state-tabs" aria-label={text.items}>

@@ -1,9 +1,8 @@
 /** The stored schedules of a queue, with a search by id and buttons to pause, resume and delete each. */
-import { useState } from 'preact/hooks';
 import type { Paged } from '../../../src/console/protocol.ts';
 import type { ScheduleSummary } from '../../../src/console/queue-protocol.ts';
 import { ActionButton } from '../../parts/action.tsx';
-import { FilterField } from '../../parts/inputs.tsx';
+import { useFilterField } from '../../parts/inputs.tsx';
 import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
 import { mayChangeNamed } from '../../state/key-ranges.ts';
@@ -14,7 +13,7 @@ import { durationText, numberText, timeText, words } from '../../words/words.ts'
 export function ScheduleList({ queue }: { readonly queue: string }) {
   const text = words.value;
   const { title, find, empty, lastItem, skipped } = text.storedSchedules;
-  const [prefix, setPrefix] = useState('');
+  const [prefix, field] = useFilterField(find, 'schedules');
   const pages = usePages<Paged<ScheduleSummary>>('queue-schedules', { queue, prefix });
   const columns = [
     ...[text.name, text.payload, text.runsAt, text.nextRun, lastItem].map((title) => ({ title })),
@@ -25,13 +24,7 @@ export function ScheduleList({ queue }: { readonly queue: string }) {
     <section class="section" aria-label={title}>
       <header>
         <h2>{title}</h2>
-        <FilterField
-          label={find}
-          change={(typed) => {
-            setPrefix(typed);
-            pages.setCursors([]);
-          }}
-        />
+        {field}
       </header>
       <Pages pages={pages} empty={empty}>
         {(items) => <Table columns={columns} rows={items.map((each) => rowOf(queue, each))} />}

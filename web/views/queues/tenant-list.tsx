@@ -1,9 +1,8 @@
-/** The tenants of a queue by backlog, with a lookup by name and buttons to pause, resume and purge each. */
-import { useState } from 'preact/hooks';
+/** The tenants of a queue by backlog, with a search by name and buttons to pause, resume and purge each. */
 import type { Paged } from '../../../src/console/protocol.ts';
 import type { TenantSummary } from '../../../src/console/queue-protocol.ts';
 import { ActionButton } from '../../parts/action.tsx';
-import { FilterField } from '../../parts/inputs.tsx';
+import { useFilterField } from '../../parts/inputs.tsx';
 import { Pages, usePages } from '../../parts/pages.tsx';
 import { Table } from '../../parts/table.tsx';
 import { showToast } from '../../parts/toast.tsx';
@@ -18,9 +17,9 @@ const shownStates = ['waiting', 'running', 'failed'] as const;
 export function TenantList({ queue, only }: { queue: string; only: string | undefined }) {
   const text = words.value;
   const { title, find, empty, status, backlog, limits, all } = text.tenants;
-  const [typed, setTyped] = useState('');
-  const tenant = only ?? (typed || undefined);
-  const pages = usePages<Paged<TenantSummary>>('queue-tenants', { queue, tenant });
+  const [wanted, field] = useFilterField(find, 'tenants');
+  const fields = { queue, tenant: only, text: wanted };
+  const pages = usePages<Paged<TenantSummary>>('queue-tenants', fields);
   const columns = [
     ...[text.tenant, status].map((title) => ({ title })),
     ...[backlog, ...shownStates.map((state) => text.states[state])].map((title) => ({
@@ -34,17 +33,7 @@ export function TenantList({ queue, only }: { queue: string; only: string | unde
     <section class="section" aria-label={title}>
       <header>
         <h2>{title}</h2>
-        {only === undefined ? (
-          <FilterField
-            label={find}
-            change={(name) => {
-              setTyped(name);
-              pages.setCursors([]);
-            }}
-          />
-        ) : (
-          <a href={linkTo('queues', { queue })}>{all}</a>
-        )}
+        {only === undefined ? field : <a href={linkTo('queues', { queue })}>{all}</a>}
       </header>
       <Pages pages={pages} empty={empty}>
         {(items) => <Table columns={columns} rows={items.map((each) => rowOf(queue, each))} />}
