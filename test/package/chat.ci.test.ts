@@ -92,8 +92,8 @@ test('parallel questions cannot overdraw the credits, and wrong ones cost nothin
   await shows(page, { credits: '900', error });
 });
 
-test('a double click asks once', async () => {
-  const page = await pages.open(app.url);
+test('a double click asks once, also after a link to an answer that is gone', async () => {
+  const page = await pages.open(`${app.url}#gone`);
   await page.getByLabel('Prompt').fill('Count to 20');
   await page.getByRole('button', { name: 'Ask' }).dblclick();
   await shows(page, { answer: `${upTo(10)} `, credits: '800' });
@@ -108,10 +108,12 @@ test.each([
   await page.getByText('"to":"ada@example.org"').waitFor();
   await page.reload();
   expect(app.count('mailing ada')).toBe(0);
+  await page.getByRole('button', { name: 'Ask', disabled: true }).waitFor();
   await click(page, button);
   const answer = `I need your approval. The email was ${outcome}.`;
   await shows(page, { status: 'completed', answer, credits: '992' });
   expect(app.count('mailing ada')).toBe(mails);
+  await page.getByRole('button', { name: 'Ask', disabled: false }).waitFor();
 });
 
 test('on memoryStore(), a failed answer is free, and a client that leaves frees its stream', () => {
