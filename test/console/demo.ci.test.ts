@@ -59,10 +59,21 @@ test('in the demo shop, an order completes and is charged once although its inst
   expect(await orders.getByRole('listitem').count()).toBe(2);
   await orders.evaluate((card) => card.remove());
 
-  // A copy from the console has no reservation to release.
-  const payload = btoa(JSON.stringify({ product: 'espresso-machine', cents: 129_000 }));
-  await call(`${url}console/`, 'push-item', { queue: 'orders', id: 'copy', payload });
+  // An order from the console takes its unit when it starts.
+  const push = (id: string, cents: number) => {
+    const payload = btoa(JSON.stringify({ product: id, cents }));
+    return call(`${url}console/`, 'push-item', { queue: 'orders', id, payload });
+  };
+  await push('espresso-machine', 129_000);
   await orders.getByText('Card declined').waitFor();
+  await orders.evaluate((card) => card.remove());
+  await push('coffee', 100);
+  await coffee.getByText('48 in stock').waitFor();
+  await call(`${url}console/`, 'change-item', { queue: 'orders', id: 'coffee', action: 'cancel' });
+  await orders
+    .getByText(/^(Cancelled|Shipped)/)
+    .first()
+    .waitFor();
   await orders.evaluate((card) => card.remove());
 
   const grinder = page.getByRole('button', { name: 'Buy a grinder' });

@@ -135,13 +135,16 @@ test.each<[string, Move[]]>([
   120_000,
 );
 
-test('an action during the replay of another is performed too', async () => {
+test('an action during the replay of another is performed too, and event 0 has nothing to partition', async () => {
   const page = await pages.open(pathToFileURL(file).href);
   await page.getByRole('button', { name: 'Partition' }).waitFor();
   await page.getByRole('button', { name: '10×' }).click();
   await page.evaluate(`for (const button of document.querySelectorAll('.actions button'))
     if (/Add a member|Partition/.test(button.textContent)) button.click()`);
   await page.locator('.story').getByText('the network is split').waitFor();
+  await page.getByRole('slider').press('Home');
+  await page.getByText(/^event 0/).waitFor();
+  expect(await page.getByRole('button', { name: /Partition|Heal all/ }).count()).toBe(0);
 });
 
 test('the previous step leads out of a detour', async () => {
