@@ -5,7 +5,7 @@
 import type { Place } from '../operator/item-changes.ts';
 import { matcherOf } from '../operator/item-filter.ts';
 import type { Clock } from '../ports/clock.ts';
-import { sleep } from '../ports/sleep.ts';
+import { nextSlice, sleep } from '../ports/sleep.ts';
 import { listItems, type Page } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { entryOf, type RecordItem } from '../primitives/queue/queue-state.ts';
@@ -42,6 +42,8 @@ export async function searchItems(
       scanned++;
       const id = nameOfWire(item.id);
       const { name, error, stack, steps, blob = -1, pushedMs } = item;
+      // Reading a step's error is costly, and a run can have thousands.
+      if (steps?.some(({ failure }) => failure !== undefined)) await nextSlice(clock);
       if (
         !matches({
           id,
