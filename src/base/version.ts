@@ -1,2 +1,2 @@
 /** The package version. A test checks that it matches `package.json`. */
-export const version = '0.10.0-dev';
+export const version = '0.10.0';
