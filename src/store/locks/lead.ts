@@ -8,7 +8,7 @@ import type { Core } from '../runtime/core.ts';
 import { handlerContext } from '../runtime/handler-context.ts';
 import { signalOf } from '../runtime/handler-signal.ts';
 import { checkWork, isClosingError } from '../runtime/task-tracker.ts';
-import { acquire, type Held, type HeldLock } from './lock.ts';
+import { type AcquireOptions, acquire, type Held, type HeldLock } from './lock.ts';
 
 const isEndless = true;
 
@@ -17,6 +17,7 @@ export function campaign(
   core: Core,
   key: string,
   signal: CancelSignal | undefined,
+  onLeaving?: AcquireOptions['onLeaving'],
 ): Promise<HeldLock> {
   const task = {
     action: 'join a leader election',
@@ -24,7 +25,7 @@ export function campaign(
     signal,
     isFinal: () => core.phase.hasReached('ending'),
   };
-  return core.client.supervise(task, () => acquire(core, key, { signal }));
+  return core.client.supervise(task, () => acquire(core, key, { signal, onLeaving }));
 }
 
 /**

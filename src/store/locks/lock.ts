@@ -60,6 +60,8 @@ export interface HeldLock extends Held {
 
 export type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
   readonly signal?: CancelSignal | undefined;
+  /** A wait that fails leaves the lock's queue in the background. This gets the end of that. */
+  readonly onLeaving?: ((left: Promise<unknown>) => void) | undefined;
 };
 
 /** Runs a task that takes a lock for the application. @throws QuorateError `store-overloaded` */
@@ -130,7 +132,7 @@ export async function acquire(
   together?: JointRequest,
 ): Promise<HeldLock> {
   const { client, clock } = core;
-  const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
+  const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1, onLeaving = () => {} } = options;
   if (waitMs === 0 && together === undefined) {
     const holds = await tryAcquire(core, [key], options, isDrained);
     if (holds !== undefined) return holds[0]!;
@@ -161,10 +163,10 @@ export async function acquire(
             return new Hold(core, place, signal);
         }
       } catch (error) {
-        void abandon(core, joining);
+        onLeaving(abandon(core, joining));
         throw error;
       }
-      void abandon(core, joining);
+      onLeaving(abandon(core, joining));
       if (turn === 'taken') throw lockTaken(key, waitMs);
       await deadline.pause(client.backoffMs(failures));
     }

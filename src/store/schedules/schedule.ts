@@ -7,6 +7,7 @@ import { whenFired } from '../../base/cancel-signal.ts';
 import { checkNumber } from '../../base/check-number.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/known-options.ts';
+import { waitAtMost } from '../../ports/sleep.ts';
 import { namedKey } from '../backends/key-layout.ts';
 import { campaign } from '../locks/lead.ts';
 import type { Core } from '../runtime/core.ts';
@@ -34,6 +35,8 @@ export class Schedule {
   readonly #core: Core;
   readonly #job: JobDefinition;
   readonly #ending = new AbortController();
+  /** The end of its latest withdrawal from the job's election. */
+  #left: Promise<unknown> | undefined;
   readonly #ended: Promise<void>;
   #isAttempting = false;
 
@@ -90,11 +93,20 @@ export class Schedule {
    */
   stop(): Promise<void> {
     this.#ending.abort();
-    return startWaiting(this.#job) ? this.#ended : Promise.resolve();
+    return startWaiting(this.#job) ? this.#ended.then(() => this.#untilLeft()) : Promise.resolve();
+  }
+
+  /** Until this instance has left the election, `deleteSchedule()` takes the job for scheduled. An outage is not waited out. */
+  async #untilLeft(): Promise<void> {
+    const { clock, client } = this.#core;
+    const { farewellMs } = client.backend;
+    if (this.#left !== undefined && farewellMs > 0) await waitAtMost(clock, farewellMs, this.#left);
   }
 
   async #leadOnce(key: string): Promise<never> {
-    const held = await campaign(this.#core, key, this.#ending.signal);
+    const held = await campaign(this.#core, key, this.#ending.signal, (left) => {
+      this.#left = left;
+    });
     try {
       return await new JobRunner(this.#core, held, this.#job, (isAttempting) => {
         this.#isAttempting = isAttempting;

@@ -1,7 +1,7 @@
 /** Without options, a hung run is reported, and does not stop its schedule. */
 import { expect, it, onTestFinished } from 'vitest';
 import { memoryStore, type ScheduleOptions } from '../../../src/store.ts';
-import { forever, rejects } from '../support/rig.ts';
+import { forever, rejects, rig } from '../support/rig.ts';
 
 const hourMs = 3_600_000;
 const startAt = new Date('2027-01-01T00:00:00Z');
@@ -55,4 +55,18 @@ it('a second schedule of a name throws if its timing differs, until the first is
   }
   expect(schedule('0 4 * * *').next?.getUTCHours()).toBe(4);
   await store.close();
+});
+
+it('a job can be deleted as soon as it has stopped everywhere, also where it did not lead', async () => {
+  const { store, other, inject, sleep, pass, within } = rig('native');
+  const leading = other.schedule('job', '0 3 * * *', () => {});
+  await pass(10);
+  const waiting = store.schedule('job', '0 3 * * *', () => {});
+  await pass(10);
+  inject('unlock', (send) => sleep(200).then(send));
+  const deleted = Promise.all([waiting.stop(), leading.stop()]).then(() =>
+    other.deleteSchedule('job'),
+  );
+  await within(300, deleted);
+  expect(await other.jobs()).toEqual([]);
 });
