@@ -67,7 +67,16 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
     ...['reschedule', 'steps-running', 'cache-free', 'cache-get', 'cache-set', 'cache-drop'],
     ...['cache-read', 'cache-write'],
   ];
-  const reads = ['get', 'counter-get', 'queue-stats', 'queues', 'item', 'items', 'outcomes'];
+  const reads = [
+    'get',
+    'key-inspect',
+    'counter-get',
+    'queue-stats',
+    'queues',
+    'item',
+    'items',
+    'outcomes',
+  ];
   const waits = [
     ...[
       'queue-ready',
