@@ -22,7 +22,14 @@ interface Round {
 }
 
 const worker = new URL('./blocks/worker.js', import.meta.url);
-const workloads: Workload[] = ['put with a TTL', 'put with 5 s of history', 'machine command'];
+const workloads: Workload[] = [
+  'put with a TTL',
+  'put with 5 s of history',
+  'machine command',
+  'cache set',
+  'cache miss',
+  'job',
+];
 const coldWrites = 100_000 * scale;
 const warmWrites = 200_000 * scale;
 

@@ -11,6 +11,13 @@ export type WorkerCommand =
 
 type Write = () => Promise<unknown>;
 
+const library = (): Promise<typeof current> => import(build ?? '../../src/store.js');
+
+async function openCache() {
+  const [{ text }, store] = await Promise.all([library(), connectQuorate()]);
+  return store.sharedCache('blocks', text, { bytesMax: 2 ** 27, waitMs: 60_000 });
+}
+
 const workloads = {
   async 'put with a TTL'(): Promise<Write> {
     const store = await connectQuorate();
@@ -21,13 +28,28 @@ const workloads = {
     return () => store.put(`k${any()}`, value);
   },
   async 'machine command'(): Promise<Write> {
-    const { machine, map }: typeof current = await import(build ?? '../../src/store.js');
+    const { machine, map } = await library();
     const shop = machine({
       state: { sold: map<string, number>() },
       commands: { sell: ({ sold }, key: string) => void sold.set(key, (sold.get(key) ?? 0) + 1) },
     });
     const { commands } = await (await connectQuorate()).machine('shop', shop);
     return () => commands.sell(`k${any()}`);
+  },
+  async 'cache set'(): Promise<Write> {
+    const cache = await openCache();
+    return () => cache.set(`k${any()}`, value, { ttlMs: 600_000 });
+  },
+  async 'cache miss'(): Promise<Write> {
+    const cache = await openCache();
+    let missed = 0;
+    return () => cache.getOrSet(`${process.pid}-${missed++}`, () => value, { ttlMs: 600_000 });
+  },
+  async job(): Promise<Write> {
+    const [{ text }, store] = await Promise.all([library(), connectQuorate()]);
+    const queue = store.queue('blocks', text);
+    void queue.work(() => undefined, { concurrency: 256 });
+    return () => queue.push(value);
   },
 };
 
