@@ -35,7 +35,7 @@ import {
   writePrivateFile,
 } from './shared-files.ts';
 import {
-  conditionOf,
+  conditionsOf,
   currentVersion,
   deleteVersioned,
   prepareVersioned,
@@ -48,7 +48,7 @@ const versioned = '@versions';
 /** A temporary file of this age is removed. If its writer was only paused, the write fails. */
 const temporaryAgeMsMax = 3_600_000;
 /** Each check takes turns of the event loop, which are long while a snapshot is made. */
-const checksAtOnce = 16;
+const checksAtOnce = 32;
 
 export class DirectoryBucket implements Bucket {
   readonly #root: string;
@@ -139,8 +139,11 @@ export class DirectoryBucket implements Bucket {
   list(prefix: string, options?: BucketListOptions): Promise<readonly string[]> {
     return this.#request(`listing ${JSON.stringify(prefix)}`, options, async () => {
       const keys = new Set<string>();
-      for await (const key of this.#keys('', prefix, options?.startAfter ?? ''))
+      for await (const key of this.#keys('', prefix, options?.startAfter ?? '')) {
+        // The rest of a listing that has timed out would slow down its retry.
+        if (options?.signal?.aborted) throw options.signal.reason;
         if (keys.add(key).size === options?.keysMax) break;
+      }
       return [...keys];
     });
   }
@@ -263,11 +266,13 @@ export class DirectoryBucket implements Bucket {
     });
     found.sort((a, b) => (a.key < b.key ? -1 : 1));
     for (let from = 0; from < found.length; from += checksAtOnce) {
-      const checks = found.slice(from, from + checksAtOnce).map(async ({ key, isVersioned }) => ({
-        key,
-        condition: isVersioned ? await conditionOf(this.#pathOf(key) + versioned) : 'intact',
-      }));
-      for (const { key, condition } of await Promise.all(checks)) {
+      const batch = found.slice(from, from + checksAtOnce);
+      const folderOf = (key: string) => this.#pathOf(key) + versioned;
+      const conditions = await conditionsOf(
+        batch.flatMap(({ key, isVersioned }) => (isVersioned ? [folderOf(key)] : [])),
+      );
+      for (const { key, isVersioned } of batch) {
+        const condition = isVersioned ? conditions.get(folderOf(key)) : 'intact';
         if (key.endsWith('/')) yield* this.#keys(key, prefix, after);
         // A cleanup of old files leaves their folders. Such an object must show as a gap in a log, so
         // that the backup is repaired, but must not make the log look shorter.

@@ -16,7 +16,7 @@ import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { hasCode } from '../../base/has-code.ts';
 import type { BucketObject } from '../../ports/bucket.ts';
-import { outsideFs as fs } from '../io/system.ts';
+import { outsideFs as fs, readOutsideFolders } from '../io/system.ts';
 import {
   attemptsMax,
   discard,
@@ -62,7 +62,33 @@ async function withVersion<Value>(
 }
 
 /** Undefined if there is no object. */
-export function conditionOf(at: string): Promise<'intact' | 'damaged' | undefined> {
+type Condition = 'intact' | 'damaged' | undefined;
+
+/**
+ * A listing checks up to a thousand objects, and they are nearly always intact, which two calls can show.
+ * Otherwise each is checked alone: that tells damage from a change, and reports a read error.
+ */
+export async function conditionsOf(objects: readonly string[]): Promise<Map<string, Condition>> {
+  const areAllIntact = objects.length === 0 || (await areIntact(objects).catch(() => false));
+  const checks = objects.map(
+    async (at) => [at, areAllIntact ? 'intact' : await conditionOf(at)] as const,
+  );
+  return new Map(await Promise.all(checks));
+}
+
+async function areIntact(objects: readonly string[]): Promise<boolean> {
+  const versions: string[] = [];
+  for (const names of await readOutsideFolders(objects)) {
+    const found = names.filter((name) => versionPattern.test(name));
+    if (found.length !== 1) return false;
+    versions.push(found[0]!);
+  }
+  const folders = objects.map((at, index) => path.join(at, versions[index]!));
+  const contents = await readOutsideFolders(folders);
+  return versions.every((version, index) => contents[index]!.includes(version));
+}
+
+function conditionOf(at: string): Promise<Condition> {
   return withVersion<'intact' | 'damaged'>(at, async (version) => {
     if (await isFound(fs.promises.stat(path.join(at, version, version)))) return 'intact';
     // A version never returns, so if it is still there, it was not being replaced.

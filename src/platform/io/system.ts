@@ -16,6 +16,9 @@ export type Scrypt = (
   done: (error: Error | null, hash: Uint8Array) => void,
 ) => void;
 
+/** The names in each folder. An I/O thread reads them in one call, because each call takes a turn of the event loop. */
+export type ReadFolders = (paths: readonly string[]) => Promise<readonly (readonly string[])[]>;
+
 export interface CommitThreads extends Pick<IoThreads, 'run'> {
   /** The file that a thread requires to get `lmdb`. */
   lmdbPath(): string;
@@ -25,6 +28,8 @@ export interface CommitThreads extends Pick<IoThreads, 'run'> {
 export let fs: FileSystem = nodeFs;
 /** For other places, such as a directory bucket, so that a volume that hangs does not hold up another. */
 export let outsideFs: FileSystem = nodeFs;
+export let readOutsideFolders: ReadFolders = (paths) =>
+  Promise.all(paths.map((path) => nodeFs.promises.readdir(path)));
 export let scrypt: Scrypt = (...args) => crypto.scrypt(...args);
 /** Undefined means Node's own. */
 export let lookup: LookupFunction | undefined;
@@ -34,6 +39,7 @@ export let commitThreads: CommitThreads | undefined;
 export interface System {
   readonly fs: FileSystem;
   readonly outsideFs: FileSystem;
+  readonly readOutsideFolders: ReadFolders;
   readonly scrypt: Scrypt;
   readonly lookup: LookupFunction | undefined;
   readonly commitThreads: CommitThreads | undefined;
@@ -41,5 +47,5 @@ export interface System {
 
 /** Applies to the whole thread, which must have no file open. */
 export function replaceSystem(system: System): void {
-  ({ fs, outsideFs, scrypt, lookup, commitThreads } = system);
+  ({ fs, outsideFs, readOutsideFolders, scrypt, lookup, commitThreads } = system);
 }

@@ -48,6 +48,10 @@ export function threadFiles(threads: IoThreads): FileSystem {
   return Object.setPrototypeOf({ ...calls, ...Object.fromEntries(onDescriptor), promises }, nodeFs);
 }
 
+export function readFoldersOn(threads: IoThreads, paths: readonly string[]): Promise<string[][]> {
+  return promised((done: Callback) => threads.run({ name: 'folders', args: [paths], done }));
+}
+
 function callbacksOn(threads: IoThreads) {
   const openers = new Map<number, IoThread>();
 

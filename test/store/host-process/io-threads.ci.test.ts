@@ -40,6 +40,23 @@ diskSuite('on I/O threads', async () => harness(new NodeDisk(folder())));
 storeSuite('on I/O threads', async () => harness(new NodeStores(folder())));
 bucketSuite('on I/O threads', () => DirectoryBucket.open(folder()));
 
+test('a listing takes few calls, and still leaves out a damaged object', async () => {
+  const directory = folder();
+  const bucket = await DirectoryBucket.open(directory);
+  const keys = Array.from({ length: 100 }, (_, at) => String(100 + at));
+  const versions = await Promise.all(
+    keys.map((key) => bucket.swap(key, Uint8Array.of(1), undefined)),
+  );
+  const run = vi.spyOn(threads.outside, 'run');
+  onTestFinished(() => run.mockRestore());
+  expect(await bucket.list('')).toEqual(keys);
+  // Each takes a turn of the event loop, and a flush can wait for a listing.
+  expect(run.mock.calls.length).toBeLessThan(20);
+  fs.rmSync(join(directory, '150@versions', versions[50]!, versions[50]!));
+  fs.cpSync(join(directory, '161@versions'), join(directory, '160@versions'), { recursive: true });
+  expect(await bucket.list('')).toEqual(keys.filter((key) => key !== '150' && key !== '160'));
+});
+
 test('the first commit opens no file, and may be larger than the shared memory', async () => {
   const store = await ask<OrderedStore>(world, (then) => new NodeStores(folder()).open('kv', then));
   const run = vi.spyOn(threads.data, 'run');
