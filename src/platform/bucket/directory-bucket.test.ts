@@ -23,10 +23,12 @@ async function bucketWith(count: number) {
 
 test('a listing checks several objects at once, and keeps their order', async () => {
   const { bucket, keys, readdir } = await bucketWith(20);
+  const stat = vi.spyOn(fs, 'stat');
+  onTestFinished(() => stat.mockRestore());
   expect(await bucket.list('')).toEqual(keys);
-  // A check reads the object's folder, and then that of its version.
-  const isVersion = readdir.mock.calls.map(([at]) => /@versions.+/.test(String(at)));
-  expect(isVersion.indexOf(true)).toBeGreaterThan(keys.length);
+  // A check reads the object's folder, and then looks for its file.
+  const first = stat.mock.calls.findIndex(([at]) => String(at).includes('@versions'));
+  expect(readdir.mock.invocationCallOrder[20]).toBeLessThan(stat.mock.invocationCallOrder[first]!);
 });
 
 test('a listing fails if it cannot read an object', async () => {

@@ -16,7 +16,7 @@ import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { hasCode } from '../../base/has-code.ts';
 import type { BucketObject } from '../../ports/bucket.ts';
-import { outsideFs as fs, readOutsideFolders } from '../io/system.ts';
+import { outsideFs as fs, outsideBatches } from '../io/system.ts';
 import {
   attemptsMax,
   discard,
@@ -65,8 +65,8 @@ async function withVersion<Value>(
 type Condition = 'intact' | 'damaged' | undefined;
 
 /**
- * A listing checks up to a thousand objects, and they are nearly always intact, which two calls can show.
- * Otherwise each is checked alone: that tells damage from a change, and reports a read error.
+ * Each file call takes a turn of the event loop, and two can show that all the objects are intact.
+ * If they don't, each object is checked alone: that tells damage from a change, and reports a read error.
  */
 export async function conditionsOf(objects: readonly string[]): Promise<Map<string, Condition>> {
   const areAllIntact = objects.length === 0 || (await areIntact(objects).catch(() => false));
@@ -77,15 +77,15 @@ export async function conditionsOf(objects: readonly string[]): Promise<Map<stri
 }
 
 async function areIntact(objects: readonly string[]): Promise<boolean> {
-  const versions: string[] = [];
-  for (const names of await readOutsideFolders(objects)) {
-    const found = names.filter((name) => versionPattern.test(name));
-    if (found.length !== 1) return false;
-    versions.push(found[0]!);
+  const listings = await outsideBatches.readdir(objects);
+  const contents: string[] = [];
+  for (const [index, at] of objects.entries()) {
+    const [version, another] = listings[index]!.filter((name) => versionPattern.test(name));
+    if (version === undefined || another !== undefined) return false;
+    contents.push(path.join(at, version, version));
   }
-  const folders = objects.map((at, index) => path.join(at, versions[index]!));
-  const contents = await readOutsideFolders(folders);
-  return versions.every((version, index) => contents[index]!.includes(version));
+  await outsideBatches.stat(contents);
+  return true;
 }
 
 function conditionOf(at: string): Promise<Condition> {

@@ -70,7 +70,7 @@ export function ioProgram(load: NodeJS.Require): Perform {
       fs
         .readdirSync(directory, options)
         .map((each: Dirent) => [{ ...each }, each.isFile(), each.isDirectory()]),
-    folders: (directories: readonly string[]) => directories.map((each) => fs.readdirSync(each)),
+    each: (name: string, paths: string[]) => paths.map((at) => Reflect.get(fs, `${name}Sync`)(at)),
     scrypt: (...args: unknown[]) => load('node:crypto').scryptSync(...args),
 
     attach(id: number, library: string, file: string, inode: bigint, settings: object): void {

@@ -6,7 +6,7 @@ import { packageRequire } from '../package-require.ts';
 import type { CallBoard } from './call-board.ts';
 import { IoThreads } from './io-threads.ts';
 import { replaceSystem, type System } from './system.ts';
-import { readFoldersOn, threadFiles } from './thread-files.ts';
+import { threadBatches, threadFiles } from './thread-files.ts';
 
 /** Threads start at their first call. */
 export function ioThreadsOf({ counters, exiting }: CallBoard) {
@@ -21,7 +21,7 @@ export function systemOn({ data, outside }: ReturnType<typeof ioThreadsOf>): Sys
   return {
     fs: threadFiles(data),
     outsideFs: threadFiles(outside),
-    readOutsideFolders: (paths) => readFoldersOn(outside, paths),
+    outsideBatches: threadBatches(outside),
     commitThreads: { run: (call) => data.run(call), lmdbPath },
     lookup: lookupWithFallback(),
     scrypt: (password, salt, hashBytes, options, done) =>

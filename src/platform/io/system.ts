@@ -6,7 +6,7 @@ import crypto from 'node:crypto';
 import nodeFs from 'node:fs';
 import type { LookupFunction } from 'node:net';
 import type { IoThreads } from './io-threads.ts';
-import type { FileSystem } from './thread-files.ts';
+import type { FileSystem, PathBatches } from './thread-files.ts';
 
 export type Scrypt = (
   password: Uint8Array,
@@ -15,9 +15,6 @@ export type Scrypt = (
   options: crypto.ScryptOptions,
   done: (error: Error | null, hash: Uint8Array) => void,
 ) => void;
-
-/** The names in each folder. An I/O thread reads them in one call, because each call takes a turn of the event loop. */
-export type ReadFolders = (paths: readonly string[]) => Promise<readonly (readonly string[])[]>;
 
 export interface CommitThreads extends Pick<IoThreads, 'run'> {
   /** The file that a thread requires to get `lmdb`. */
@@ -28,8 +25,10 @@ export interface CommitThreads extends Pick<IoThreads, 'run'> {
 export let fs: FileSystem = nodeFs;
 /** For other places, such as a directory bucket, so that a volume that hangs does not hold up another. */
 export let outsideFs: FileSystem = nodeFs;
-export let readOutsideFolders: ReadFolders = (paths) =>
-  Promise.all(paths.map((path) => nodeFs.promises.readdir(path)));
+export let outsideBatches: PathBatches = {
+  readdir: (paths) => Promise.all(paths.map((path) => nodeFs.promises.readdir(path))),
+  stat: (paths) => Promise.all(paths.map((path) => nodeFs.promises.stat(path))),
+};
 export let scrypt: Scrypt = (...args) => crypto.scrypt(...args);
 /** Undefined means Node's own. */
 export let lookup: LookupFunction | undefined;
@@ -39,7 +38,7 @@ export let commitThreads: CommitThreads | undefined;
 export interface System {
   readonly fs: FileSystem;
   readonly outsideFs: FileSystem;
-  readonly readOutsideFolders: ReadFolders;
+  readonly outsideBatches: PathBatches;
   readonly scrypt: Scrypt;
   readonly lookup: LookupFunction | undefined;
   readonly commitThreads: CommitThreads | undefined;
@@ -47,5 +46,5 @@ export interface System {
 
 /** Applies to the whole thread, which must have no file open. */
 export function replaceSystem(system: System): void {
-  ({ fs, outsideFs, readOutsideFolders, scrypt, lookup, commitThreads } = system);
+  ({ fs, outsideFs, outsideBatches, scrypt, lookup, commitThreads } = system);
 }

@@ -48,8 +48,16 @@ export function threadFiles(threads: IoThreads): FileSystem {
   return Object.setPrototypeOf({ ...calls, ...Object.fromEntries(onDescriptor), promises }, nodeFs);
 }
 
-export function readFoldersOn(threads: IoThreads, paths: readonly string[]): Promise<string[][]> {
-  return promised((done: Callback) => threads.run({ name: 'folders', args: [paths], done }));
+/** File functions for many paths, which reject if one fails. On an I/O thread, each is one call. */
+export interface PathBatches {
+  readdir(paths: readonly string[]): Promise<string[][]>;
+  stat(paths: readonly string[]): Promise<unknown>;
+}
+
+export function threadBatches(threads: IoThreads): PathBatches {
+  const each = <Value>(name: keyof PathBatches, paths: readonly string[]) =>
+    promised<Value[]>((done: Callback) => threads.run({ name: 'each', args: [name, paths], done }));
+  return { readdir: (paths) => each('readdir', paths), stat: (paths) => each('stat', paths) };
 }
 
 function callbacksOn(threads: IoThreads) {

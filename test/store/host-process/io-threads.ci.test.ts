@@ -52,9 +52,15 @@ test('a listing takes few calls, and still leaves out a damaged object', async (
   expect(await bucket.list('')).toEqual(keys);
   // Each takes a turn of the event loop, and a flush can wait for a listing.
   expect(run.mock.calls.length).toBeLessThan(20);
-  fs.rmSync(join(directory, '150@versions', versions[50]!, versions[50]!));
-  fs.cpSync(join(directory, '161@versions'), join(directory, '160@versions'), { recursive: true });
-  expect(await bucket.list('')).toEqual(keys.filter((key) => key !== '150' && key !== '160'));
+  // Far enough apart to be checked in separate calls.
+  const contentOf = (at: number) =>
+    join(directory, `${keys[at]}@versions`, versions[at]!, versions[at]!);
+  fs.rmSync(contentOf(10));
+  fs.rmSync(contentOf(50));
+  fs.symlinkSync('missing', contentOf(50));
+  fs.cpSync(join(directory, '191@versions'), join(directory, '190@versions'), { recursive: true });
+  const damaged = ['110', '150', '190'];
+  expect(await bucket.list('')).toEqual(keys.filter((key) => !damaged.includes(key)));
 });
 
 test('the first commit opens no file, and may be larger than the shared memory', async () => {
